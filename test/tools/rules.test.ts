@@ -251,14 +251,20 @@ const VIOLATIONS: readonly (readonly [
   [
     'references',
     'a project references a higher layer',
-    { 'src/core/protocol/tsconfig.json': '{ "references": [{ "path": "../budget" }] }' },
-    'core/protocol may not refer to features/runs/budget',
+    { 'src/core/protocol/tsconfig.json': '{ "references": [{ "path": "../host" }] }' },
+    'core/protocol may not refer to core/host',
   ],
   [
     'references',
     'a module below runtime is given the types of Node',
     { 'src/features/runs/budget/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
     'is deterministic',
+  ],
+  [
+    'references',
+    'a module that builds stored records allows undefined in optional fields',
+    { 'src/core/host/tsconfig.json': '{}' },
+    'set "exactOptionalPropertyTypes"',
   ],
   [
     'exports',

@@ -83,7 +83,7 @@ const references: Rule = {
     if (from === null || file.name !== 'tsconfig.json') return;
     const config = JSON.parse(file.text) as {
       references?: { path: string }[];
-      compilerOptions?: { types?: string[]; lib?: string[] };
+      compilerOptions?: { types?: string[]; lib?: string[]; exactOptionalPropertyTypes?: boolean };
     };
     for (const { path } of config.references ?? []) {
       const to = moduleOf(`${resolveImport(file.path, path)}/index.ts`);
@@ -100,6 +100,9 @@ const references: Rule = {
         1,
         `${from} is deterministic: leave "types" and "lib" to tsconfig.base.json, so that Node and the DOM stay unknown`,
       );
+    }
+    if (isDeterministic(from) && config.compilerOptions?.exactOptionalPropertyTypes !== true) {
+      report(1, `${from} builds stored records: set "exactOptionalPropertyTypes"`);
     }
   }),
 };

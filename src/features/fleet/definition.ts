@@ -227,7 +227,8 @@ function aTopic(role: 'source' | 'sink'): OptionRule {
     '"earliest", "latest" or a valid Date after 1970',
     (value) => named(value, 'from') === null || (value instanceof Date && value.getTime() >= 0),
   );
-  const reading = role === 'source' ? { from, decode: is.function, idempotencyField: is.text } : {};
+  const reading: Record<string, OptionRule> =
+    role === 'source' ? { from, decode: is.function, idempotencyField: is.text } : {};
   const rules = {
     kafka: {
       ...reading,

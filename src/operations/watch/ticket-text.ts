@@ -68,7 +68,7 @@ export function statusText(status: Status, state: TicketState, branch: string): 
       );
     case 'working': {
       const { progress, cause } = round ?? {};
-      const advice = progress !== undefined && 'detail' in progress ? progress.detail : '';
+      const advice = progress !== undefined && 'detail' in progress ? (progress.detail ?? '') : '';
       return text(
         progressText(progress),
         paragraphs(cause === undefined ? '' : `started by ${cause}`, advice),

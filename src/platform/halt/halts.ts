@@ -25,7 +25,7 @@ import {
 import { createStateDirectory } from '../../runtime/embedded/state-directory.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { isAlive } from '../../runtime/embedded/process-identity.ts';
-import { cleanUp as cleanWardenRecord } from '../../runtime/embedded/supervisor/record.ts';
+import { cleanUp as cleanSupervisorRecord } from '../../runtime/embedded/supervisor/record.ts';
 import type { HaltAuthority, HaltOrder } from '../../core/protocol/index.ts';
 import {
   haltEpoch,
@@ -160,7 +160,7 @@ export class Halts {
         // No responsive supervisor can kill these programs, so kill them from here. `record` is the
         // file in which the supervisor lists them.
         const { groups, escaped } =
-          record === null ? { groups: 0, escaped: 0 } : await cleanWardenRecord(record);
+          record === null ? { groups: 0, escaped: 0 } : await cleanSupervisorRecord(record);
         fenced += groups + escaped;
       }
 

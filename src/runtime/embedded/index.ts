@@ -120,7 +120,7 @@ export {
   privateSocketPath,
   type SupervisorClient,
 } from './supervisor/client.ts';
-export { cleanUp as cleanWardenRecord } from './supervisor/record.ts';
+export { cleanUp as cleanSupervisorRecord } from './supervisor/record.ts';
 export { localPorts, localPortsOfVariables } from './supervisor/network/local-addresses.ts';
 export { detectSandbox, hasOwnLoopback, outboundLimit, sandboxed } from './supervisor/sandbox.ts';
 export { namespaceRemedy, readRestrictions, sandboxRemedy } from './supervisor/remedy.ts';

@@ -75,7 +75,7 @@ export function actionTarget(action: StateAction): {
  */
 export function performAction(states: StateAccess, request: StateAction): Promise<boolean> {
   const { name, user, action, by, isDefined } = request;
-  const owner = user === undefined ? {} : { user: userHash(user) };
+  const owner: Record<string, string> = user === undefined ? {} : { user: userHash(user) };
   return updateState<Pick<TimetableState, 'after' | 'paused'>>(states, {
     ...actionTarget(request),
     ...owner,

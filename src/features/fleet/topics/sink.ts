@@ -220,7 +220,7 @@ function toRecord(
   }: { id: string; workId?: string; type: string; data: unknown; traceparent?: string | undefined },
 ): SinkRecord {
   const key = (orderingKey === null ? null : getField(data, orderingKey)) ?? workId ?? id;
-  const ids =
+  const ids: Record<string, string> =
     workId === undefined ? { 'skein-id': id } : { 'skein-id': id, 'skein-work-id': workId };
   const headers = { 'skein-type': type, ...(traceparent && { traceparent }), ...ids };
   return {

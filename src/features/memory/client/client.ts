@@ -239,7 +239,7 @@ export class Memory extends EntryMethods {
     if (!('user' in options)) return [...this.#records.engrams()];
     // An undefined id must not select every user's memories.
     checkArgument('engrams', 'user', options.user, is.text);
-    const user = userHash(userKey(options.user));
+    const user = userHash(userKey(options.user as string));
     const found: memory.EngramRecord[] = [];
     for (const one of this.#records.engrams()) if (isScopeOfUser(one.scope, user)) found.push(one);
     return found;

@@ -55,7 +55,8 @@ export async function provideCheckout(
     await copyGrantedFiles(repository, clone, access);
 
     // Only Python needs variables: Go, Cargo and Maven fetch their packages themselves.
-    const installed = env.PYTHONPATH === undefined ? {} : { PYTHONPATH: env.PYTHONPATH };
+    const installed: Record<string, string> =
+      env.PYTHONPATH === undefined ? {} : { PYTHONPATH: env.PYTHONPATH };
     const variables = Object.entries(
       await withAgentPython(installed, { clone, source: repository, setup, gitDirectory }),
     );

@@ -77,7 +77,7 @@ function parseProxy(variable: string, value: string): ProxyServer {
     );
   }
   const login = unescape(`${url.username}:${url.password}`);
-  const headers =
+  const headers: Record<string, string> =
     login === ':'
       ? {}
       : { 'proxy-authorization': `Basic ${Buffer.from(login).toString('base64')}` };

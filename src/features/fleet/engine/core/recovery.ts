@@ -206,7 +206,8 @@ export class Recovery {
     const { id, type } = message;
     this.#lifecycle.series.advance(agent, now, out);
     out.put(COUNT_TABLE, agent, this.#lifecycle.counters.add(agent, 'given_up'));
-    const thrown = item?.record.failure === undefined ? {} : { error: item.record.failure.error };
+    const thrown: Record<string, Json> =
+      item?.record.failure === undefined ? {} : { error: item.record.failure.error };
     const ids = sampledIds(item?.trace ?? message);
     const body = {
       agent,

@@ -81,18 +81,13 @@ export async function comparableOutcome(
   const emitted = said.map(({ type, data }) => ({ type, data }));
   const parts = state?.part === undefined ? [] : [...stateParts.slice(0, state.index), state.part];
   const { text } = await readState(blobs, parts, 'the state');
-  const stateFields =
-    state === undefined
-      ? memory === undefined
-        ? {}
-        : { memory }
-      : { state: JSON.parse(text ?? 'null') as Json };
-  return {
-    said: emitted,
-    ...(staged === undefined ? {} : { staged }),
-    ...stateFields,
-    ...(result === undefined ? {} : { result }),
-  };
+
+  const comparable: Record<string, Json> = { said: emitted };
+  if (staged !== undefined) comparable['staged'] = staged;
+  if (state !== undefined) comparable['state'] = JSON.parse(text ?? 'null') as Json;
+  else if (memory !== undefined) comparable['memory'] = memory;
+  if (result !== undefined) comparable['result'] = result;
+  return comparable;
 }
 
 function applyWrite(

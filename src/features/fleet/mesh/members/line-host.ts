@@ -157,7 +157,7 @@ export class LineHost {
       if (line.type === 'aborted' && told!.delete(name)) handle({ type: 'aborted', run, name });
     } else if (step === 'commit' && line.type !== 'prepared') {
       const { clock } = this.#sector;
-      const calledAt = 'at' in line ? line.at - this.#skew() : clock();
+      const calledAt = 'at' in line && line.at !== undefined ? line.at - this.#skew() : clock();
       told!.delete(name);
       if (line.type === 'committed') {
         handle({ type: 'committed', run, name, calledAt });

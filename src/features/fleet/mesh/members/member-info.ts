@@ -25,7 +25,7 @@ export function offerLabels(
   idempotent: boolean,
 ): Labels {
   if (offers.length === 0) return {};
-  const declared = results.length === 0 ? {} : { [RESULTS_LABEL]: results.join(' ') };
+  const declared: Labels = results.length === 0 ? {} : { [RESULTS_LABEL]: results.join(' ') };
   return {
     [HOST_LABEL]: host,
     $offers: offers.join(' '),

@@ -146,7 +146,8 @@ export async function prepareLaunch(
     SKEIN_TASK_FILE: taskFile,
     SKEIN_WORKSPACE: workspace,
   };
-  const attachmentsEnv = attached.paths.length === 0 ? {} : { SKEIN_ATTACHMENTS: attachments };
+  const attachmentsEnv: Record<string, string> =
+    attached.paths.length === 0 ? {} : { SKEIN_ATTACHMENTS: attachments };
   const env = {
     ...baseEnv,
     ...presetDirectories(temp, join(scratch, 'tmp', 'cache')),

@@ -3,6 +3,7 @@
  * is spent, and pauses an agent or stops the run when a model provider rejects further requests.
  * Costs are in millionths of a USD.
  */
+import type { Json } from '../../../../core/kernel/index.ts';
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { work } from '../../contracts/index.ts';
 import { agentNamed, sum } from '../../budget/allowance.ts';
@@ -100,10 +101,9 @@ export class Metering {
       }),
     });
 
-    const subject = reviewer === undefined ? { task: task.spec.id } : { reviewed: task.spec.id };
-    const costFields = {
+    const body: Record<string, Json> = {
       run: run.spec.run,
-      ...subject,
+      [reviewer === undefined ? 'task' : 'reviewed']: task.spec.id,
       agent,
       fence: attemptNumber,
       cost: reported,
@@ -111,19 +111,11 @@ export class Metering {
       tokens,
       durationMs,
     };
-    const machineField = machine === undefined ? {} : { machine };
-    const hashField =
-      decisionRecord === undefined ? {} : { decisionsHash: hashOfRecords([decisionRecord]) };
-    this.#state.effects.audit({
-      kind: 'cost',
-      body: {
-        ...costFields,
-        ...estimateField,
-        ...machineField,
-        ...hashField,
-        ...(over === undefined ? {} : { over: { ...over } }),
-      },
-    });
+    if (estimateField.isEstimate === true) body['isEstimate'] = true;
+    if (machine !== undefined) body['machine'] = machine;
+    if (decisionRecord !== undefined) body['decisionsHash'] = hashOfRecords([decisionRecord]);
+    if (over !== undefined) body['over'] = { ...over };
+    this.#state.effects.audit({ kind: 'cost', body });
 
     const { limits } = run.spec;
     if (isCostLimitExplicit(limits) && cost === null) {

@@ -144,7 +144,7 @@ export class Reproductions {
       session: null,
     });
 
-    const found =
+    const found: Record<string, string | null> =
       'missing' in reproduction
         ? { reproduction: null, detail: reproduction.missing }
         : { reproduction: reproduction.files.sha256 };

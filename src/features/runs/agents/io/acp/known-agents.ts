@@ -43,7 +43,7 @@ const OPENCODE: KnownAgent = {
   preset: 'opencode',
   install: 'npm install -g opencode-ai',
   // By default OpenCode runs commands and web requests without asking for permission.
-  env: (isSandboxed) =>
+  env: (isSandboxed): Record<string, string> =>
     isSandboxed ? {} : { OPENCODE_PERMISSION: '{"bash":"ask","webfetch":"ask"}' },
   countableEnvironment: withoutSubAgents,
   hasPartialTokens: true,

@@ -85,7 +85,9 @@ export async function openMemoryAccess(
   );
   // Without the socket, the agent still gets the matching memories, but no tools.
   if (server === undefined) return { ...NO_MEMORY, memories };
-  const mcp = hasMcpServer() ? { SKEIN_MCP_COMMAND: command, SKEIN_MCP_CONFIG: config } : {};
+  const mcp: Record<string, string> = hasMcpServer()
+    ? { SKEIN_MCP_COMMAND: command, SKEIN_MCP_CONFIG: config }
+    : {};
   return { memories, env: { SKEIN_MEMORY_SOCKET: socket, ...mcp }, close: () => server.close() };
 }
 

@@ -106,7 +106,7 @@ export async function commitAsUser(
   { signs, keepsAuthor = false }: { readonly signs: boolean; readonly keepsAuthor?: boolean },
 ): Promise<UserResult<string>> {
   const [, name = '', email = '', date = ''] = /^(.*) <(.*)> (.*)$/.exec(commit.authorLine) ?? [];
-  const author =
+  const author: Record<string, string> =
     keepsAuthor || email !== GIT_EMAIL ? { GIT_AUTHOR_NAME: name, GIT_AUTHOR_EMAIL: email } : {};
   const settings = [...DURABLE, 'i18n.commitEncoding=UTF-8'].flatMap((setting) => ['-c', setting]);
   const parents = commit.parents.flatMap((parent) => ['-p', parent]);

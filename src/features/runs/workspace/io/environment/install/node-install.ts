@@ -324,7 +324,8 @@ async function packageManagerCommands(
       (isRoot
         ? '/usr/local/share/.cache/yarn'
         : join(userCacheDirectory(request), process.platform === 'darwin' ? 'Yarn' : 'yarn'));
-    const folder = usesCache && existsSync(cache) ? { YARN_CACHE_FOLDER: cache } : {};
+    const folder: Record<string, string> =
+      usesCache && existsSync(cache) ? { YARN_CACHE_FOLDER: cache } : {};
     return {
       install: ['yarn', 'install', '--non-interactive', '--ignore-scripts', ...offline],
       rebuild,
@@ -341,7 +342,8 @@ async function packageManagerCommands(
     ?.replace(/^~(?=\/)/, userHome(request));
   const cache =
     env.npm_config_cache ?? env.NPM_CONFIG_CACHE ?? configured ?? join(userHome(request), '.npm');
-  const folder = usesCache && existsSync(cache) ? { npm_config_cache: cache } : {};
+  const folder: Record<string, string> =
+    usesCache && existsSync(cache) ? { npm_config_cache: cache } : {};
   return {
     install: ['npm', 'install', '--ignore-scripts', '--include=dev', ...offline],
     rebuild,
