@@ -1,4 +1,5 @@
 /** Text about halts that the CLI, the console and the other surfaces share. */
+import { supervisedWork } from '../platform/halt/supervisor-name.ts';
 import { HALT_MODES } from '../core/protocol/halts/halt-levels.ts';
 import { displayName } from '../platform/host-address.ts';
 import type { HaltRow } from '../platform/index.ts';
@@ -35,10 +36,8 @@ export function liftCommand({
   return there === undefined ? command : `${command}, on the machine whose halts this one follows`;
 }
 
-/**
- * The display name of a process in the halt record, which stores a process supervisor as
- * `warden run/12`. JSON output keeps the stored name.
- */
+/** The display name of a process in the halt record. JSON output keeps the stored name. */
 export function participantName(stored: string): string {
-  return stored.replace(/^warden /, 'process supervisor ');
+  const work = supervisedWork(stored);
+  return work === null ? stored : `process supervisor ${work}`;
 }

@@ -148,3 +148,4 @@ export type {
 } from './ask.ts';
 export { inEmptyContext } from './empty-context.ts';
 export type { awaitCheck, findRunningChecks, registerCheck } from './halt/running-checks.ts';
+export type { supervisedWork, supervisorName } from './halt/supervisor-name.ts';

@@ -5,13 +5,13 @@ import { isQueued, isReviewing } from '../../src/features/runs/core/records.ts';
 import type {
   HeldTask,
   QueuedTask,
-  ReadyTask,
+  RunnableTask,
   Task,
   VettingTask,
 } from '../../src/features/runs/core/task-states.ts';
 import {
-  toLanded,
   toReady,
+  toRunnable,
   toTaking,
   toVetting,
 } from '../../src/features/runs/core/task-transitions.ts';
@@ -45,24 +45,24 @@ export function fieldOfAnotherStateIsAnError(task: Task, vetting: VettingTask): 
 }
 
 export function transitionFromWrongStateIsAnError(
-  ready: ReadyTask,
+  ready: RunnableTask,
   queued: QueuedTask,
   held: HeldTask,
 ): void {
   toVetting(toTaking({ ...ready, workspace: 'path' }));
-  toLanded(queued, 'commit');
+  toReady(queued, 'commit');
 
   // @ts-expect-error A diff is collected from a workspace.
   toTaking(ready);
   // @ts-expect-error A diff must be collected before it is vetted.
   toVetting(ready);
   // @ts-expect-error A held change must be queued again before it lands.
-  toLanded(held, 'commit');
+  toReady(held, 'commit');
   // @ts-expect-error A task must leave the landing queue first.
-  toReady(queued);
+  toRunnable(queued);
 }
 
-export function storingAnIncompleteStateIsAnError(state: RunState, ready: ReadyTask): void {
+export function storingAnIncompleteStateIsAnError(state: RunState, ready: RunnableTask): void {
   state.putTask(ready);
 
   // @ts-expect-error A queued task needs a landing entry.

@@ -206,7 +206,7 @@ export {
 } from './verdict/evidence-display.ts';
 export { readPullRequestTemplate } from './delivery/pull-request-template.ts';
 export { withoutTests, workSoFar } from './verdict/core/earlier-work.ts';
-export { landedRounds, type Round } from './delivery/pull-request-rounds.ts';
+export { readyRounds, type Round } from './delivery/pull-request-rounds.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goals/engine/goal-modules.ts';
@@ -214,7 +214,7 @@ export {
   decisionLines,
   sharedPromptPrefixes,
   resultLines,
-  landedResults,
+  readyResults,
 } from './agents/context/run-context.ts';
 export type { DraftOptions, PlanDraft } from './tasks/drafting/types.ts';
 export {
@@ -234,9 +234,9 @@ export {
   findInBase,
   inheritedResults,
   keepDecisions,
-  type LandedDecisions,
-  landedDecisions,
-  readLandedDecisions,
+  type ReadyDecisions,
+  readyDecisions,
+  readReadyDecisions,
 } from './history/earlier-work/decisions.ts';
 export { storeVersion } from './history/reputation/archive.ts';
 export {

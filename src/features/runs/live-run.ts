@@ -1,8 +1,9 @@
 /**
- * Opens a new or resumed run in this process: its host, its process supervisor (`warden` in metrics
- * and halt records) and its command socket. When the run ends, everything that it started is
- * closed, and its store has all that a resume needs.
+ * Opens a new or resumed run in this process: its host, its process supervisor and its command
+ * socket. When the run ends, everything that it started is closed, and its store has all that a
+ * resume needs.
  */
+import { supervisorName } from '../../platform/halt/supervisor-name.ts';
 import { mkdir } from 'node:fs/promises';
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { work } from './contracts/index.ts';
@@ -471,7 +472,7 @@ function startSupervisor(
       halt: {
         path: places.haltRecord,
         scopes,
-        who: `warden run/${run}`,
+        who: supervisorName(`run/${run}`),
         answers: 'stop',
         process: ownIdentity(),
         record,

@@ -3,6 +3,7 @@
  * a *round* of it. A merge into the run's branch is a round too.
  */
 import type { work } from './contracts/index.ts';
+import { READY } from './contracts/stored-names.ts';
 import { pendingRejection } from './agents/core/revisions.ts';
 
 /** What a task's record and its JSON document have in common. */
@@ -34,7 +35,7 @@ export function roundsOf(
  */
 export function currentRound<T extends Round>(rounds: readonly T[]): T {
   const isPlainMerge = ({ state, merge, evidence }: T): boolean =>
-    state === 'landed' && merge !== undefined && evidence === undefined;
+    state === READY && merge !== undefined && evidence === undefined;
   return (
     rounds.findLast((round) => round.cancelledBy === undefined && !isPlainMerge(round)) ??
     rounds[0]!
@@ -46,7 +47,7 @@ export function currentRound<T extends Round>(rounds: readonly T[]): T {
  */
 export function lastCommittedRound<T extends Round>(rounds: readonly T[]): T {
   return (
-    rounds.findLast(({ state, merge }) => state === 'landed' && merge === undefined) ?? rounds[0]!
+    rounds.findLast(({ state, merge }) => state === READY && merge === undefined) ?? rounds[0]!
   );
 }
 
@@ -74,7 +75,7 @@ export function countTasks(records: readonly work.TaskRecord[]): {
   readonly landed: number;
 } {
   const tasks = [...groupRounds(records).values()].map(currentRound);
-  return { tasks: tasks.length, landed: tasks.filter(({ state }) => state === 'landed').length };
+  return { tasks: tasks.length, landed: tasks.filter(({ state }) => state === READY).length };
 }
 
 /**
@@ -83,7 +84,7 @@ export function countTasks(records: readonly work.TaskRecord[]): {
  */
 export function countUnfinished(records: readonly work.TaskRecord[]): number {
   return records.filter(
-    ({ spec, state, merge }) => spec.given && state !== 'landed' && merge?.pick === undefined,
+    ({ spec, state, merge }) => spec.given && state !== READY && merge?.pick === undefined,
   ).length;
 }
 

@@ -4,6 +4,7 @@
  * the halts still apply. Remote workers use it, and so do `skein check` and an agent that drafts a
  * task file. `removeUnrecordedRun` removes all that it leaves on disk.
  */
+import { supervisorName } from '../../platform/halt/supervisor-name.ts';
 import { join } from 'node:path';
 import type { work } from './contracts/index.ts';
 import {
@@ -60,7 +61,7 @@ export async function openUnrecordedRun(
   const halt = {
     path: places.haltRecord,
     scopes: [`run/${run}`, ...scopes],
-    who: `warden ${run}`,
+    who: supervisorName(run),
     process: ownIdentity(),
     record,
   };

@@ -13,6 +13,7 @@ import type { Remote, Tip } from './remote.ts';
 import { type TaskState, totalCost, withNewRun } from './task-state.ts';
 import { emptyVerdict, isInterrupted } from './verdict.ts';
 import { basesInRun } from '../../migrations/operations/coding/unrecorded-bases.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 
 const PATHS_NAMED = 20;
 const REJECTED =
@@ -147,7 +148,7 @@ async function findPointlessMerge(
   { branch, pushed }: { readonly branch: string; readonly pushed: string | null },
 ): Promise<Discard | null> {
   const { merge, state: taskState } = view.tasks.at(-1)!;
-  if (merge === undefined || pushed === null || taskState === 'landed' || isInterrupted(view)) {
+  if (merge === undefined || pushed === null || taskState === READY || isInterrupted(view)) {
     return null;
   }
   if (!merge.id.startsWith(PUSHED_MERGE) && pushed === lastSeen(state, branch)) return null;
@@ -307,7 +308,7 @@ async function hasUnpushedWork(
     const isPlaceholder =
       state.mergesInto !== undefined && attempts.length === 0 && messages.length === 0;
     if (merge !== undefined || isPlaceholder) continue;
-    if (taskState !== 'landed' || head === null || !(await remote.contains(head, commit!))) {
+    if (taskState !== READY || head === null || !(await remote.contains(head, commit!))) {
       return true;
     }
   }

@@ -4,7 +4,7 @@
  */
 import { work } from '../../features/runs/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
-import type { LandedDecisions, TaskAttributes } from '../../features/runs/index.ts';
+import type { ReadyDecisions, TaskAttributes } from '../../features/runs/index.ts';
 
 /**
  * A file for a coding agent to read: a text, or an image that is downloaded from `source`. `name`
@@ -97,11 +97,11 @@ export interface CodingRequest {
    */
   readonly needs?: readonly string[];
   /**
-   * @internal The `landedDecisions` of the tasks in `needs`. In a cluster, their runs may have been
+   * @internal The `readyDecisions` of the tasks in `needs`. In a cluster, their runs may have been
    *   in other clones.
    */
-  readonly neededDecisions?: readonly LandedDecisions[];
-  /** @internal Asks only for the task's `landedDecisions`, and changes nothing. */
+  readonly neededDecisions?: readonly ReadyDecisions[];
+  /** @internal Asks only for the task's `readyDecisions`, and changes nothing. */
   readonly readsDecisions?: true;
   /** @internal Identifies the call for the agent's `onProgress`. */
   readonly progressKey?: readonly string[];
@@ -197,7 +197,7 @@ export interface CodingVerdict {
    */
   readonly decisionRecord?: work.DecisionRecord & { readonly landed: boolean };
   /** @internal The answer to `readsDecisions`. Nothing else then describes the task. */
-  readonly landedDecisions?: readonly LandedDecisions[];
+  readonly readyDecisions?: readonly ReadyDecisions[];
   /** Markdown for a pull request, with the evidence and the cost. */
   readonly description: string;
   /** The cost of the task over all calls. */
@@ -220,7 +220,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
   const Texts = Type.Optional(Type.Array(Text));
   const Micros = Type.Number({ minimum: 0 });
   const Landed = Type.Optional(
-    Type.Unsafe<readonly LandedDecisions[]>({ type: 'array', items: { type: 'object' } }),
+    Type.Unsafe<readonly ReadyDecisions[]>({ type: 'array', items: { type: 'object' } }),
   );
   const MaybeText = Type.Union([Text, Type.Null()]);
   // It sets no limits, because an attachment that is too large must not fail its task.
@@ -307,7 +307,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
         omitted: Type.Number(),
       }),
     ),
-    landedDecisions: Landed,
+    readyDecisions: Landed,
     description: Text,
     costUsd: Type.Number(),
     version: Text,

@@ -3,11 +3,12 @@
  * tasks that it needs.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 import {
   findInBase,
   inheritedResults,
-  landedDecisions,
-  readLandedDecisions,
+  readyDecisions,
+  readReadyDecisions,
 } from '../../features/runs/history/earlier-work/decisions.ts';
 import { earlierField, type RunView } from '../../features/runs/index.ts';
 import { direct } from '../../runtime/embedded/index.ts';
@@ -26,10 +27,10 @@ interface Call {
 /** Returns what the agents of a run have decided, or undefined if they have stated nothing. */
 export function collectDecided(view: RunView): Decided | undefined {
   const unfinished = view.tasks.filter(
-    ({ state, merge }) => state !== 'landed' && merge === undefined,
+    ({ state, merge }) => state !== READY && merge === undefined,
   );
   const { earlier } = earlierField(unfinished.flatMap(({ attempts }) => attempts));
-  const landed = landedDecisions(view);
+  const landed = readyDecisions(view);
   if (landed.length === 0 && earlier === undefined) return undefined;
   return joinDecided(undefined, {
     landed,
@@ -50,7 +51,7 @@ export async function findInherited(
   const { places, name } = call.workplace;
   const needs = state.call?.terms.needs ?? [];
   const { landed = [], landedOmitted = 0, earlier } = state.earlierDecided ?? {};
-  const local = (needs.length === 0 ? [] : await readLandedDecisions(places)).filter(
+  const local = (needs.length === 0 ? [] : await readReadyDecisions(places)).filter(
     ({ caller }) => caller?.agent === name && needs.includes(caller.task),
   );
   const distinct = new Map(

@@ -4,7 +4,7 @@
  */
 import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { DISMISSED } from '../../core/structures/plain-names.ts';
-import { landedRounds, selectTasks } from '../../features/runs/index.ts';
+import { readyRounds, selectTasks } from '../../features/runs/index.ts';
 import {
   afterDiscard,
   type Discard,
@@ -221,7 +221,7 @@ export async function pushAndStoreVerdict(
   const { tip, landed } = view.run;
   const { summary, isContinued } = call.state;
   // A run that has only merged says nothing about the work, which an earlier run did.
-  const isOnlyMerged = isContinued === true && landedRounds(view.tasks).length === 0;
+  const isOnlyMerged = isContinued === true && readyRounds(view.tasks).length === 0;
   const built = buildVerdict(view, (await call.runRequest()).costMax, call.state);
   const isSetAside = await isDismissed(call, view);
   const outcome = {

@@ -3,6 +3,7 @@
  * over, one task resumes its run as a probe, and the others sleep on without opening theirs.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
+import { RUNNABLE } from '../../features/runs/contracts/stored-names.ts';
 import { backoffMs } from '../../core/structures/retry.ts';
 import { presetForAgent } from '../../features/runs/agents/io/presets/preset-table.ts';
 import {
@@ -76,7 +77,7 @@ export class ProviderWait {
     if (
       view.tasks.some(
         ({ state, attempts }) =>
-          state === 'ready' && attempts.length >= ATTEMPTS_MAX - SPARE_ATTEMPTS,
+          state === RUNNABLE && attempts.length >= ATTEMPTS_MAX - SPARE_ATTEMPTS,
       )
     ) {
       await call.drop(run, call.state.runId!);

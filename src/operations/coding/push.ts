@@ -8,6 +8,7 @@ import { PushRejectedError, type Remote } from './remote.ts';
 import type { TaskCall } from './task-call.ts';
 import type { TaskState } from './task-state.ts';
 import { formatProblem } from './workplace.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 
 /**
  * The prefixes of the ids of the merges that a task requests: of people's commits, and of the base.
@@ -110,7 +111,7 @@ async function pushCommit(
  */
 export function isUnchecked(state: TaskState, { tasks }: RunView): boolean {
   const ids = tasks.flatMap(({ state: taskState, merge }) =>
-    taskState === 'landed' && merge !== undefined ? merge.id : [],
+    taskState === READY && merge !== undefined ? merge.id : [],
   );
   const last = ids.findLast((id) => id.startsWith(PUSHED_MERGE) || id.startsWith(UPDATE_MERGE));
   return last === undefined

@@ -5,7 +5,7 @@
  */
 import type { work } from '../../features/runs/contracts/index.ts';
 import {
-  landedRounds,
+  readyRounds,
   type Round,
   type RunView,
   withoutTests,
@@ -40,7 +40,7 @@ export async function collectWork(
   { run, tasks }: RunView,
 ): Promise<StoredWork | undefined> {
   if (run.landed === 0) return state.work;
-  const currentRounds = landedRounds(tasks).map((round) => ({ ...round, runId: state.runId }));
+  const currentRounds = readyRounds(tasks).map((round) => ({ ...round, runId: state.runId }));
   const rounds = [...roundsOfEarlierRuns(state), ...currentRounds];
   const earlier = workSoFar(tasks);
   const { reproduction } = earlier;

@@ -12,7 +12,7 @@ import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { Spend, SpendDetails } from '../../features/fleet/engine/index.ts';
 import {
   agentModels,
-  type LandedDecisions,
+  type ReadyDecisions,
   type RunView,
   spentBy,
   withRunningLanes,
@@ -30,7 +30,7 @@ const DECIDED_MAX = 4;
  * have not.
  */
 export interface Decided {
-  readonly landed: readonly LandedDecisions[];
+  readonly landed: readonly ReadyDecisions[];
   readonly landedOmitted: number;
   readonly earlier: NonNullable<work.Inherited['earlier']>;
 }
@@ -84,7 +84,7 @@ export interface TaskState {
    * Set if the task was forgotten, and only these records remain for the tasks that need it on
    * other nodes.
    */
-  readonly keptDecisions?: readonly LandedDecisions[];
+  readonly keptDecisions?: readonly ReadyDecisions[];
   /** The keys of the current run's attempts that are already recorded in the fleet's ledger. */
   readonly noted: readonly string[];
   /**
@@ -314,7 +314,7 @@ export function storedDecisions({
   keptDecisions = [],
   earlierDecided,
   recentDecided,
-}: TaskState): LandedDecisions[] {
+}: TaskState): ReadyDecisions[] {
   return [
     ...keptDecisions,
     ...(earlierDecided?.landed ?? []),

@@ -232,7 +232,7 @@ async function markToResume(call: TaskCall): Promise<void> {
 }
 
 export function decisionsVerdict({ state }: TaskCall): CodingVerdict {
-  return { ...emptyVerdict(0), landedDecisions: storedDecisions(state) };
+  return { ...emptyVerdict(0), readyDecisions: storedDecisions(state) };
 }
 
 /** After a cancellation, counts the cost that the stopped step could not report. */

@@ -4,6 +4,7 @@
  * ledger notes. Costs are in millionths of a USD.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 import { completionText } from '../../features/runs/contracts/completion.ts';
 import { withoutStaffText } from '../../features/fleet/engine/index.ts';
 import { pullRequestText, type RunView } from '../../features/runs/index.ts';
@@ -14,7 +15,7 @@ import { costLimit } from '../../features/runs/plan/cost-limits.ts';
 
 /** The task states in which the run has nothing more to do by itself. */
 const SETTLED: ReadonlySet<work.TaskState> = new Set([
-  'landed',
+  READY,
   'held',
   'needs-input',
   'open',
@@ -72,11 +73,11 @@ export function buildVerdict(
   stored: TaskState = newState(''),
 ): Omit<CodingVerdict, 'commit' | 'costUsd' | 'version'> {
   const { run, tasks } = view;
-  const task = tasks.findLast(({ state }) => state !== 'landed') ?? tasks.at(-1)!;
+  const task = tasks.findLast(({ state }) => state !== READY) ?? tasks.at(-1)!;
   const { state, attempts, messages = [], needsReview = [] } = task;
 
   // A merge that nobody had to edit does not show that the work is complete.
-  const landed = tasks.filter((one) => one.state === 'landed');
+  const landed = tasks.filter((one) => one.state === READY);
   const last =
     landed.findLast((each) => each.merge === undefined || each.evidence !== undefined) ??
     landed.at(-1);
@@ -120,7 +121,7 @@ export function buildVerdict(
   // An attempt's `said` is its agent's final message.
   const lastMessage =
     tasks.flatMap((one) => one.attempts).findLast((one) => one.said !== undefined)?.said ?? '';
-  if (state === 'landed') return { ...common, state, message: lastMessage };
+  if (state === READY) return { ...common, state, message: lastMessage };
   if (state === 'needs-input') {
     return {
       ...common,
@@ -153,11 +154,10 @@ export function buildVerdict(
  */
 function decisionsField(tasks: RunView['tasks']): Pick<CodingVerdict, 'decisionRecord'> {
   const own = tasks.filter(({ merge }) => merge === undefined);
-  const { state, attempts = [] } =
-    own.findLast((one) => one.state !== 'landed') ?? own.at(-1) ?? {};
-  const landed = state === 'landed';
+  const { state, attempts = [] } = own.findLast((one) => one.state !== READY) ?? own.at(-1) ?? {};
+  const landed = state === READY;
   const { decisionRecord } =
-    (landed ? attempts.find(({ outcome }) => outcome === 'landed') : attempts.at(-1)) ?? {};
+    (landed ? attempts.find(({ outcome }) => outcome === READY) : attempts.at(-1)) ?? {};
   return decisionRecord === undefined ? {} : { decisionRecord: { ...decisionRecord, landed } };
 }
 
@@ -187,7 +187,7 @@ function formatOutcome(
   task: work.TaskRecord,
   { outcome, cost, reviewCost, violations, verdicts = [] }: work.AttemptRecord,
 ): string {
-  const isLanded = outcome === 'landed';
+  const isLanded = outcome === READY;
   return [
     isLanded
       ? `ready as ${task.commit}`

@@ -6,7 +6,7 @@ import {
   readApprovals,
   openSigners,
 } from '../../features/fleet/engine/approvals/approval-store.ts';
-import { decideEdition, readFlows } from '../../features/fleet/engine/inspection/inspect.ts';
+import { decideCanary, readFlows } from '../../features/fleet/engine/inspection/inspect.ts';
 import { listHosts } from '../../platform/stored-hosts.ts';
 import { readDecisions } from '../../platform/host-decisions.ts';
 import { ProblemError } from '../../platform/problem.ts';
@@ -16,7 +16,7 @@ import type { StoredApprovals } from '../types.ts';
 import type { Directory } from './directory.ts';
 
 export function openFlows(home: string): Flows {
-  return { ...readFlows(home), decide: (...what) => decideEdition(home, ...what) };
+  return { ...readFlows(home), decide: (...what) => decideCanary(home, ...what) };
 }
 
 /**

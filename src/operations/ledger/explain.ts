@@ -6,6 +6,7 @@
 import type { JournaledIncarnation, JournalInput, LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader, type LedgerHeader } from '../../core/protocol/index.ts';
 import { work } from '../../features/runs/contracts/index.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 import { type Places, readWithEntries, verifyLedger } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import { decisionLines } from '../../features/runs/agents/context/run-context.ts';
@@ -137,7 +138,7 @@ function outcomeLine({
   detail,
 }: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
   const stateText =
-    state === 'landed'
+    state === READY
       ? `already committed as ${commit}`
       : `${state}${detail === '' ? '' : `: ${detail}`}`;
   return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: stateText };

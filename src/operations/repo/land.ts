@@ -6,6 +6,7 @@
  * A `Site` is the repository with its paths and halts. For a stored run, `reading.owner` is the
  * process that has it open, or null.
  */
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../features/runs/contracts/index.ts';
 import { errorMessage } from '../../core/kernel/index.ts';
@@ -32,7 +33,7 @@ const RECORD_TRIES = 150;
 const RECORD_RETRY_MS = 200;
 const ACTIONS_PER_MESSAGE = 100;
 const SETTLED: ReadonlySet<work.TaskState> = new Set([
-  'landed',
+  READY,
   'held',
   'needs-input',
   'open',

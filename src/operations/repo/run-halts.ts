@@ -2,6 +2,7 @@
  * Orders a halt in every working tree of the repository, and reports when its scope matches
  * nothing.
  */
+import { supervisedWork } from '../../platform/halt/supervisor-name.ts';
 import { randomUUID } from 'node:crypto';
 import { dirname } from 'node:path';
 import { withAncestors } from '../../core/protocol/halts/halt-order.ts';
@@ -154,7 +155,7 @@ async function scopesIfUnmatched(
   const known = new Set<string>();
   for (const { who, scopes, activityScopes = [] } of site.halts.running()) {
     for (const one of [...scopes, ...activityScopes]) known.add(one);
-    const run = /^(?:host|warden) run\/(\d+)$/.exec(who)?.[1];
+    const run = /^(?:host )?run\/(\d+)$/.exec(supervisedWork(who) ?? who)?.[1];
     if (run === undefined) continue;
     const stored = await storedRun(site, run);
     if (!stored.ok || scope.startsWith('room/')) return null;

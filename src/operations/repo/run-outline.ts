@@ -4,6 +4,7 @@
  */
 import { reachedCostLimits } from '../../features/runs/budget/limit-text.ts';
 import type { work } from '../../features/runs/contracts/index.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 import { taskDetailText } from '../../core/structures/plain-names.ts';
 import { readCaller } from '../../features/runs/caller.ts';
 import { readRunLedger } from '../../features/runs/delivery/deliveries.ts';
@@ -116,7 +117,7 @@ export async function outlineRun(
       run,
       task: kind === 'ready' ? id : task.spec.id,
       original: id,
-      latest: (task.state === 'landed' ? lastCommittedRound(rounds) : task).spec.id,
+      latest: (task.state === READY ? lastCommittedRound(rounds) : task).spec.id,
       ...(task.merge !== undefined && { isMerge: true }),
       identity: byId.get(id)!.spec.identity ?? null,
       title: rounds[0]!.spec.title,
@@ -133,7 +134,7 @@ export async function outlineRun(
       ...(raise === '' ? {} : { raise }),
     };
   });
-  const done = view.tasks.filter(({ state }) => state === 'landed');
+  const done = view.tasks.filter(({ state }) => state === READY);
   const contents = done.map((task) => taskContent(task));
   const knowsPaths = contents.every(
     (content) => content !== null && content.files.length === content.filesTotal,
@@ -165,12 +166,12 @@ function kindOf(
 ): TaskKind {
   const { state, spec, cancelledBy } = task;
   if (cancelledBy !== undefined) return 'closed';
-  if (state === 'landed') return 'ready';
+  if (state === READY) return 'ready';
   if (state === 'held') return 'change';
   if (state === 'needs-input') return 'question';
   // Nobody asked for a task that a goal has found.
   if (state === 'open' || state === 'failed') return spec.given ? 'failed' : 'closed';
-  if (isLive || spec.needs.some((id) => all.get(id)?.state !== 'landed')) return 'working';
+  if (isLive || spec.needs.some((id) => all.get(id)?.state !== READY)) return 'working';
   return spec.given ? 'failed' : 'closed';
 }
 

@@ -130,7 +130,7 @@ export function watchAgents(service: Service, pauseMs: () => number): Agent[] {
       const readDecisions = async (
         task: string,
       ): Promise<NonNullable<typeof request.neededDecisions>> =>
-        (await ctx.call(coding, { task, readsDecisions: true })).landedDecisions ?? [];
+        (await ctx.call(coding, { task, readsDecisions: true })).readyDecisions ?? [];
       const work = async (): Promise<CodingVerdict> => {
         const { needs = [], neededDecisions } = request;
         const needed = neededDecisions && {

@@ -4,6 +4,7 @@
  * halt record (the log of signed halt orders). Its orders are signed with the operator's key. Each
  * step is timed, and the halt record and the timings are kept as evidence.
  */
+import { supervisorName } from './supervisor-name.ts';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { HaltRecords } from '../../core/host/index.ts';
@@ -44,7 +45,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     cleanups.push(() => register.close());
 
     const scopes = ['run/drill'];
-    const halt = { path, scopes, who: 'warden run/drill' };
+    const halt = { path, scopes, who: supervisorName('run/drill') };
     const startSupervisor = (): ReturnType<typeof connectSupervisor> =>
       connectSupervisor({
         run: 'drill',

@@ -9,6 +9,7 @@ import { isRejected } from './attempt-text.ts';
 import { changeNotes } from './change-notes.ts';
 import type { Task } from './summary-text.ts';
 import { clean, type Style, wrap } from './terminal.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 
 /** More ready tasks than this are collapsed, and so are more landed ones. */
 export const FINISHED_LISTED_MAX = 10;
@@ -43,7 +44,7 @@ export function groupTasks(
   } = Object.groupBy(tasks, (task) => {
     if (delivered.has(task.id)) return 'landed';
     if (task.dismissed) return 'dismissed';
-    return task.state === 'landed' ? 'ready' : 'unfinished';
+    return task.state === READY ? 'ready' : 'unfinished';
   });
   const collapsed = listsAll
     ? []

@@ -3,6 +3,7 @@
  * that no test noticed.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 import { assessedEvidence, taskContent } from '../../features/runs/verdict/evidence-display.ts';
 
 /**
@@ -76,14 +77,14 @@ export function attemptMarks(
   const since = Math.min(
     ...task.attempts.filter(({ base }) => base === attempt.base).map(({ startedAt }) => startedAt),
   );
-  const landedMeanwhile = tasks
+  const readyMeanwhile = tasks
     .flatMap((other) => (other === task ? [] : other.attempts))
     .filter(
       ({ outcome, endedAt }) =>
-        outcome === 'landed' && endedAt! >= since && endedAt! <= (attempt.endedAt ?? Infinity),
+        outcome === READY && endedAt! >= since && endedAt! <= (attempt.endedAt ?? Infinity),
     );
   const hasMoved = ({ path }: DiffMark): boolean =>
-    landedMeanwhile.some(
+    readyMeanwhile.some(
       ({ files, filesTotal }) =>
         filesTotal > files.length || files.some((file) => file.path === path),
     );

@@ -14,6 +14,7 @@ import type { Outcome } from '../../platform/index.ts';
 import type { RunView } from '../../features/runs/index.ts';
 import { dismissedTasks, newestTasks } from '../../features/runs/delivery/dismissals.ts';
 import type { work } from '../../features/runs/contracts/index.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { usage } from './flags.ts';
 import { stateText } from './summary-text.ts';
@@ -112,7 +113,7 @@ export async function heldTasks(
   const tasks = ids.length === 0 ? await heldRecords(runs, view) : namedRecords(found.value);
   const other = tasks.find(({ state }) => state !== 'held');
   if (other === undefined) return { ok: true, value: { run, view, tasks, named: ids.length > 0 } };
-  const what = `task ${other.spec.id} does not need review: it is ${other.state === 'landed' ? 'finished' : stateText(other)}`;
+  const what = `task ${other.spec.id} does not need review: it is ${other.state === READY ? 'finished' : stateText(other)}`;
   const details = [
     `to tell its agent something: skein reply ${run} ${shellWord(other.spec.id)} -m TEXT`,
   ];

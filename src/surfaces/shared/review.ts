@@ -4,6 +4,7 @@
  * it.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 import { StorageError } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { describeApproval } from '../../core/structures/data-summary.ts';
@@ -98,9 +99,9 @@ export async function readReview(
   const withFollowUps = view.tasks.filter(
     (task) =>
       records.includes(task) ||
-      (task.state === 'landed' &&
+      (task.state === READY &&
         task.merge === undefined &&
-        records.some(({ spec, state }) => state === 'landed' && spec.id === task.follows)),
+        records.some(({ spec, state }) => state === READY && spec.id === task.follows)),
   );
   const shown = await Promise.all(
     withFollowUps.map((record) => describeChange(runs, view, [record])),

@@ -14,6 +14,7 @@ import type { RunStatus } from './reading.ts';
 import { iso } from './iso-time.ts';
 import type { Surface } from './surface.ts';
 import { type WaitingDocument, waitingDocuments } from './waiting-tasks.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 
 export async function statusDocument(status: Status, surface: Surface): Promise<object> {
   if (status.kind === 'postgres') {
@@ -142,7 +143,7 @@ function agentActivities(repository: string, { reading: { view, state } }: RunSt
     const activity = watch.forTask(task);
     if (activity !== null) return [state === 'live' ? activity : { ...activity, doing: null }];
     const { fence: attemptNumber = 0, said = '' } = task.attempts.at(-1) ?? {};
-    return task.state === 'landed' || said === ''
+    return task.state === READY || said === ''
       ? []
       : [{ task: task.spec.id, fence: attemptNumber, role: 'agent', doing: null, said }];
   });

@@ -1,6 +1,7 @@
 /** Phrases about a run summary that the terminal and the console share. */
 import { plural } from '../../core/kernel/plural.ts';
 import type { work } from '../../features/runs/contracts/index.ts';
+import { READY, RUNNABLE } from '../../features/runs/contracts/stored-names.ts';
 import { labelText, NO_TEST_RAN } from '../../features/runs/contracts/completion.ts';
 import {
   type EvidenceDetail,
@@ -146,7 +147,7 @@ export function continueSteps({ run, halts, exit, reason, tasks: all }: RunSumma
   // `ready` task could. A `waiting` task also counts, unless the run stopped for input.
   const needsOnlyPerson =
     awaitsPerson(reason) &&
-    tasks.every(({ state }) => state !== 'ready' && (state !== 'waiting' || reason === 'input'));
+    tasks.every(({ state }) => state !== RUNNABLE && (state !== 'waiting' || reason === 'input'));
   if (needsOnlyPerson) return steps;
   // A resume can raise the limit of the cost by itself. Any other limit needs the command.
   return [
@@ -191,7 +192,7 @@ export function taskEvidenceLines(task: Task, detail?: EvidenceDetail): string[]
     // The reason for the hold already names the reproduction's failing tests.
     return evidenceLines(evidence, detail, detail !== 'brief' || !isHeldForReproduction(task));
   }
-  return state === 'landed' && merge === undefined ? [NOT_MEASURED] : [];
+  return state === READY && merge === undefined ? [NOT_MEASURED] : [];
 }
 
 /** Whether a person must decide between the task's change and its reproduction. */
@@ -203,9 +204,7 @@ export function isHeldForReproduction({ state, needsReview = [] }: Task): boolea
  * The check results for the branch's tip, or else the latest known ones. Null if nothing landed.
  */
 export function tipVerdicts(summary: RunSummary): readonly Verdict[] | null {
-  const landed = summary.tasks.filter(
-    (task) => task.state === 'landed' && task.verdicts.length > 0,
-  );
+  const landed = summary.tasks.filter((task) => task.state === READY && task.verdicts.length > 0);
   return (
     (landed.find((task) => task.commit === summary.tip.commit) ?? landed.at(-1))?.verdicts ?? null
   );

@@ -11,6 +11,7 @@ import { liftCommand, formatHalt } from '../../operations/halt-text.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import type { Prepared, RunView, SwarmView } from '../../features/runs/index.ts';
 import type { work } from '../../features/runs/contracts/index.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { completionText } from '../../features/runs/contracts/completion.ts';
 import type { ChangeSize, RunCost } from '../../features/runs/index.ts';
@@ -153,7 +154,7 @@ function newPriceNotes({ priceNotes = {} }: work.RunRecord, planned: readonly st
 
 function reproductionHint({ run, tasks }: RunView): string[] {
   const hasResult = tasks.some(
-    ({ spec, state }) => spec.given && (state === 'landed' || state === 'held'),
+    ({ spec, state }) => spec.given && (state === READY || state === 'held'),
   );
   return hasResult && run.spec.evidence?.reproduce === undefined
     ? [
@@ -179,7 +180,7 @@ export function exitStatus(
   const dismissedCount = view.tasks.filter(
     ({ spec, follows }) => follows === undefined && dismissed.has(spec.id),
   ).length;
-  const unfinished = tasks.filter((task) => task.spec.given && task.state !== 'landed');
+  const unfinished = tasks.filter((task) => task.spec.given && task.state !== READY);
   // `unusable` lists the checks that cannot judge a change. If `tipBaseline` is set, it has newer
   // results than `baseline`, from the branch's tip.
   if (
@@ -321,7 +322,7 @@ export function exitStatus(
     };
   }
   if (tasks.length > 0) {
-    const landed = tasks.filter((task) => task.state === 'landed').length;
+    const landed = tasks.filter((task) => task.state === READY).length;
     const found = `${tasks.length} ${tasks.length === 1 ? 'task was' : 'tasks were'} found`;
     return {
       code: 0,
@@ -350,7 +351,7 @@ export function failOnOpenText({ run, tasks }: RunView): string | null {
   const isSuggestion = ({ spec, attempts }: work.TaskRecord): boolean =>
     spec.goal !== null && spec.goal !== 'red' && attempts.length === 0;
   const open = tasks.filter(
-    (task) => !task.spec.given && task.state !== 'landed' && !isSuggestion(task),
+    (task) => !task.spec.given && task.state !== READY && !isSuggestion(task),
   );
   const failing =
     run.tipBaseline?.failing ??
@@ -535,7 +536,7 @@ export function haltsCoveringRun(
 ): RunSummary['halts'] {
   const { spec } = run;
   const isAllDone = tasks.every(
-    ({ state }) => state === 'landed' || state === 'open' || state === 'failed',
+    ({ state }) => state === READY || state === 'open' || state === 'failed',
   );
   const agentScopes = isAllDone
     ? []
@@ -771,13 +772,11 @@ export function taskDocument(
       })),
     })),
     verdicts: task.verdicts.map(verdictDocument),
-    ...(task.state === 'landed' ? landingFields(task) : {}),
+    ...(task.state === READY ? landingFields(task) : {}),
     ...contentField(task),
     ...(cumulative && { cumulative: { ...cumulative, files: [...cumulative.files] } }),
     ...optionalList('combined', task.combined),
-    ...optionalEvidence(
-      task.state === 'landed' || task.state === 'held' ? task.evidence : undefined,
-    ),
+    ...optionalEvidence(task.state === READY || task.state === 'held' ? task.evidence : undefined),
     ...(said === '' ? {} : { lastMessage: said }),
     ...optionalList('needsReview', task.needsReview),
     ...optionalList(
@@ -838,7 +837,7 @@ function landingFields({
   checkedAs,
   evidence,
 }: work.TaskRecord): Partial<RunSummary['tasks'][number]> {
-  const approvedBy = attempts.findLast(({ outcome }) => outcome === 'landed')?.approval?.by;
+  const approvedBy = attempts.findLast(({ outcome }) => outcome === READY)?.approval?.by;
   return {
     ...(checkedAs == null ? {} : { checkedAs }),
     verified: verifiedBy.length > 0,

@@ -57,7 +57,7 @@ export function styleFor(
  * mark, and `between` separates items on a line.
  */
 const SYMBOLS = {
-  landed: ['✓', '+'],
+  success: ['✓', '+'],
   working: ['▸', '>'],
   queued: ['◇', '~'],
   waiting: ['·', '.'],

@@ -16,7 +16,7 @@ const SYMBOLS = {
   question: 'conflict',
   change: 'conflict',
   failed: 'open',
-  ready: 'landed',
+  ready: 'success',
 } as const;
 
 export interface WaitingDocument extends Pick<

@@ -2,6 +2,7 @@
 import { mergeLeftOut } from '../../features/runs/contracts/left-out.ts';
 import { currentRound, lastCommittedRound } from '../../features/runs/task-rounds.ts';
 import type { RunSummary } from './schema.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 
 type Task = RunSummary['tasks'][number];
 
@@ -42,9 +43,7 @@ export function deliveredTasks(
   tasks: readonly Task[],
   delivered: ReadonlySet<string>,
 ): Set<string> {
-  const finished = groupDocuments(tasks).filter(
-    (rounds) => currentRound(rounds).state === 'landed',
-  );
+  const finished = groupDocuments(tasks).filter((rounds) => currentRound(rounds).state === READY);
   return new Set(
     finished.flatMap((rounds) =>
       delivered.has(lastCommittedRound(rounds).id) ? rounds[0]!.id : [],

@@ -190,7 +190,7 @@ it("a newly activated policy applies from a running host's next effect", async (
 it('a contract change is refused if incompatible, and otherwise simulated before it is signed', async ({
   annotate,
 }) => {
-  await annotate('compares editions and simulates their exchange');
+  await annotate('compares canaries and simulates their exchange');
   await signContract(order());
   const signingOutcome = async (contract: Contract): Promise<string> => {
     const answer = await signContract(contract);

@@ -119,7 +119,7 @@ export {
   type RecordReader,
 } from './inspection/open-messages.ts';
 export {
-  decideEdition,
+  decideCanary,
   type CanaryDecisionEffect,
   type FlowSnapshot,
   readFlows,

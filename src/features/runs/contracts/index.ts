@@ -38,3 +38,4 @@ export {
 export { type TaskReading, READINGS } from './task-readings.ts';
 export { isQuestion, messageTail } from './questions.ts';
 export { errorOutsideTests, isErrorOutsideTests } from './completion.ts';
+export { READY, RUNNABLE } from './stored-names.ts';

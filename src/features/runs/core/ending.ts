@@ -3,6 +3,7 @@
  * `finished` one is complete.
  */
 import type { work } from '../contracts/index.ts';
+import { RUNNABLE } from '../contracts/stored-names.ts';
 import { withRunningLanes } from './lanes.ts';
 import { isBusy, isOver } from './records.ts';
 import { describeUnusable, gatedTasks } from '../verdict/core/tip-baseline.ts';
@@ -58,7 +59,7 @@ export function runEnding(
     return isComplete ? done : { phase: 'stopped', reason: awaitedAction ?? reason, detail };
   }
 
-  const pendingTasks = tasks.filter(({ state }) => state === 'waiting' || state === 'ready');
+  const pendingTasks = tasks.filter(({ state }) => state === 'waiting' || state === RUNNABLE);
   // `waiting` tasks wait for their dependencies, so the run is idle if no task is `ready`.
   const idle = pendingTasks.every(({ state }) => state === 'waiting');
   if (idle && awaitedAction !== null) return { phase: 'stopped', reason: awaitedAction, detail };

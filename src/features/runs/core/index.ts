@@ -116,7 +116,7 @@ export {
 export { withFailingExits } from '../verdict/core/screening/early-exits.ts';
 export { onlyAddsTests } from '../verdict/core/screening/test-edits.ts';
 export { isToolConfig } from '../verdict/core/screening/tool-config.ts';
-export { earlierField, landedTaskResult, withoutDecisions, withoutFiles } from './results.ts';
+export { earlierField, readyTaskResult, withoutDecisions, withoutFiles } from './results.ts';
 export {
   ADDED_PENDING_MAX,
   addedTaskCapacity,

@@ -4,11 +4,18 @@
  * present such an attempt as if the task were following it.
  */
 import type { work } from '../contracts/index.ts';
-import type { PreparingTask, ReadyTask, Task, WithWorkspace, WorkingTask } from './task-states.ts';
+import { RUNNABLE } from '../contracts/stored-names.ts';
+import type {
+  PreparingTask,
+  RunnableTask,
+  Task,
+  WithWorkspace,
+  WorkingTask,
+} from './task-states.ts';
 
 export type EarlyAttempt = work.AttemptRecord & { readonly lane: work.Lane };
 /** The states of a lane. It keeps its workspace after its agent has ended. */
-type LaneTask = PreparingTask | WorkingTask | WithWorkspace<ReadyTask>;
+type LaneTask = PreparingTask | WorkingTask | WithWorkspace<RunnableTask>;
 
 /** The attempts that the task has not got to yet, oldest first. */
 export function earlyAttempts({ attempts }: work.TaskRecord): EarlyAttempt[] {
@@ -34,7 +41,7 @@ export function following(task: work.TaskRecord, attempt: EarlyAttempt): LaneTas
  */
 export function runningLanes(task: work.TaskRecord): work.TaskRecord[] {
   return earlyAttempts(task).flatMap((attempt) =>
-    attempt.lane.state === 'ready' ? [] : following(task, attempt),
+    attempt.lane.state === RUNNABLE ? [] : following(task, attempt),
   );
 }
 

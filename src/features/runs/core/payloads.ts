@@ -7,6 +7,7 @@
 import { assert } from '../../../core/kernel/index.ts';
 import { drawId, runningDraws, spendingCap } from '../budget/draws.ts';
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { conversationText, mayAsk } from '../agents/core/conversation.ts';
 import {
   authorsQuestion,
@@ -257,7 +258,7 @@ export function takePayload(
 ): work.TakePayload {
   const { fence: attemptNumber, base, role, agent, editedBy, resolves } = lastAttempt(task);
   const { merge, conflict } = task;
-  const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
+  const earlier = tasks.filter(({ state, landing }) => state === READY || landing !== null);
   const isRevised = conflict?.finished?.replies !== replyCount(task);
   const answers = collectAnswers(task);
 

@@ -3,6 +3,7 @@
  * lands are never dropped.
  */
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
 import { isContender } from './records.ts';
 
@@ -60,7 +61,7 @@ function withBriefHistory<T extends work.TaskRecord>(task: T): T {
     return {
       ...rest,
       failure: truncate(attempt.failure, 8192, ''),
-      ...(outcome === 'landed' && decisionRecord !== undefined ? { decisionRecord } : {}),
+      ...(outcome === READY && decisionRecord !== undefined ? { decisionRecord } : {}),
       files: [],
       violations: shortenViolations(attempt.violations, 1, 80),
       vet: vet === null || vet.violations.length > 0 ? null : { ...vet, closed: [] },

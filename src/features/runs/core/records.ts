@@ -4,6 +4,7 @@
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import type {
   BaseTask,
   BusyTask,
@@ -89,7 +90,7 @@ export function hasSecret(violations: readonly work.Violation[]): boolean {
  * that a dependency did not land.
  */
 export function isOver(state: work.TaskState): boolean {
-  return state === 'landed' || state === 'open' || state === 'blocked' || state === 'failed';
+  return state === READY || state === 'open' || state === 'blocked' || state === 'failed';
 }
 
 /**

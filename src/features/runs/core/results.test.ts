@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { work } from '../contracts/index.ts';
 import { newAttempt, newTask } from './records.ts';
-import { dependencyResults, landedTaskResult } from './results.ts';
+import { dependencyResults, readyTaskResult } from './results.ts';
 
 const spec = (id: string, needs: string[] = []): work.TaskSpec => ({
   ...work.WITHOUT_GOAL,
@@ -29,11 +29,11 @@ const landed = (id: string): work.TaskRecord => ({
 
 it('the result of a task that an earlier release landed lists the files of its landed attempt, and a held task has none', () => {
   const attempts = [attempt('landed', 'good.js'), attempt('outscored', 'other.js')];
-  expect(landedTaskResult({ ...landed('a'), attempts })).toMatchObject({
+  expect(readyTaskResult({ ...landed('a'), attempts })).toMatchObject({
     files: [{ path: 'good.js', status: 'modified' }],
     filesOmitted: 2,
   });
-  expect(landedTaskResult({ ...landed('a'), state: 'held', attempts })).toBeNull();
+  expect(readyTaskResult({ ...landed('a'), state: 'held', attempts })).toBeNull();
 });
 
 it('limits the size of the results that a task receives from 256 dependencies, and counts the omitted ones', () => {

@@ -4,6 +4,7 @@
  * decisions of earlier attempts for a task's next one.
  */
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { truncateAfter } from '../../../core/kernel/truncate.ts';
 import type { QueuedTask } from './task-states.ts';
 
@@ -16,16 +17,16 @@ const WHOLE_CHARS_MAX = 32 * 1024;
 const RESULTS_CHARS_MAX = 48 * 1024;
 
 /** Returns the task's result, or null if it has not landed. Failing checks are listed first. */
-export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null {
+export function readyTaskResult(task: work.TaskRecord): work.TaskResult | null {
   const { spec, state, commit, verdicts, verifiedBy = [] } = task;
-  if (state !== 'landed' || commit === null) return null;
+  if (state !== READY || commit === null) return null;
 
   const checks = verdicts
     .toSorted((a, b) => Number(a.status === 'green') - Number(b.status === 'green'))
     .slice(0, CHECKS_MAX)
     .map(({ check, status }) => ({ check, status }));
   const change = task.landedChange ?? changeOfAttempt(task);
-  const landed = task.attempts.find(({ outcome }) => outcome === 'landed');
+  const landed = task.attempts.find(({ outcome }) => outcome === READY);
   // The decisions of a resolved change were made before its conflict.
   const resolved = task.attempts.find(
     ({ fence, outcome }) => fence === landed?.resolves && outcome === 'conflict',
@@ -55,7 +56,7 @@ export function dependencyResults(
   tasks: ReadonlyMap<string, work.TaskRecord>,
 ): work.Dependencies {
   const own = [...new Set(needs)].flatMap((id) =>
-    tasks.has(id) ? (landedTaskResult(tasks.get(id)!) ?? []) : [],
+    tasks.has(id) ? (readyTaskResult(tasks.get(id)!) ?? []) : [],
   );
   const all = [...own, ...(inherited?.results ?? [])];
 
@@ -105,7 +106,7 @@ export function earlierField(
   const own = earlier.flatMap((attempt): work.EarlierDecisions[] => {
     const { fence, agent, decisionRecord } = attempt;
     if (decisionRecord?.status !== 'stated') return [];
-    return [{ attempt: fence, agent, landed: false, why: whyNotLanded(attempt), decisionRecord }];
+    return [{ attempt: fence, agent, landed: false, why: whyNotReady(attempt), decisionRecord }];
   });
 
   const all = [...(before?.attempts ?? []), ...own];
@@ -128,7 +129,7 @@ const WHY_NOT_LANDED: Partial<Record<work.AttemptRecord['outcome'], string>> = {
   'sent-back': 'it was sent back',
 };
 
-function whyNotLanded({ outcome, violations: [violation], failure }: work.AttemptRecord): string {
+function whyNotReady({ outcome, violations: [violation], failure }: work.AttemptRecord): string {
   const cause =
     outcome === 'agent-failed' && failure !== '' ? failure.split('\n')[0] : WHY_NOT_LANDED[outcome];
   const why =
@@ -162,7 +163,7 @@ export function withoutFiles(result: work.TaskResult): work.TaskResult {
  */
 function changeOfAttempt({ attempts }: work.TaskRecord): work.LandedChange {
   const { files = [], filesTotal = 0 } =
-    attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
+    attempts.findLast(({ outcome }) => outcome === READY) ?? {};
   return {
     files: files.map(({ path, status }) => ({
       path,

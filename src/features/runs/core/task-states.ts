@@ -4,9 +4,10 @@
  * which its type hides. A new field is readable in every state unless `BaseTask` omits it, and
  * transitions copy it until one removes it.
  */
+import type { READY, RUNNABLE } from '../contracts/stored-names.ts';
 import type { work } from '../contracts/index.ts';
 
-export type Task = IdleTask | ReadyTask | BusyTask | QueuedTask | HeldTask | LandedTask;
+export type Task = IdleTask | RunnableTask | BusyTask | QueuedTask | HeldTask | ReadyTask;
 export type BusyTask =
   | PreparingTask
   | WorkingTask
@@ -17,7 +18,7 @@ export type BusyTask =
 
 type Fields<Name extends keyof work.TaskRecord> = Pick<work.TaskRecord, Name>;
 type CheckedField = 'content' | 'combined' | 'evidence';
-type LandedField =
+type ReadyField =
   | 'landedChange'
   | 'accepted'
   | 'verifiedBy'
@@ -29,7 +30,7 @@ type LandedField =
 /** The fields that a task has in every state. */
 export type BaseTask = Omit<
   work.TaskRecord,
-  'metered' | 'isAssessing' | 'reviewer' | 'needsReview' | CheckedField | LandedField
+  'metered' | 'isAssessing' | 'reviewer' | 'needsReview' | CheckedField | ReadyField
 >;
 /**
  * A task outside the landing queue. Without `State`, it may be between two states, and cannot be
@@ -47,7 +48,7 @@ export type IdleTask = UnqueuedTask<'waiting' | 'blocked' | 'needs-input' | 'ope
  * Waits for an agent slot. If `reviewer` is set, it needs the reviewer agent instead of a new
  * attempt.
  */
-export type ReadyTask = UnqueuedTask<'ready'> & Fields<'reviewer'>;
+export type RunnableTask = UnqueuedTask<typeof RUNNABLE> & Fields<'reviewer'>;
 export type PreparingTask = UnqueuedTask<'preparing'>;
 export type WorkingTask = WithWorkspace<UnqueuedTask<'working'>> & Fields<'metered'>;
 /** Its agent was dispatched, and is running or waits for its turn to start. */
@@ -66,5 +67,5 @@ export type QueuedTask = BaseTask & {
   readonly landing: work.LandingEntry;
 };
 export type HeldTask = UnqueuedTask<'held'> & Fields<'needsReview' | CheckedField>;
-export type LandedTask = UnqueuedTask<'landed'> &
-  Fields<CheckedField | LandedField> & { readonly commit: string };
+export type ReadyTask = UnqueuedTask<typeof READY> &
+  Fields<CheckedField | ReadyField> & { readonly commit: string };

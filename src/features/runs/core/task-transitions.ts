@@ -3,6 +3,7 @@
  * state needs.
  */
 import type { work } from '../contracts/index.ts';
+import { READY, RUNNABLE } from '../contracts/stored-names.ts';
 import { compactAttempts } from '../agents/core/rivals.ts';
 import { withQueuedContent } from './records.ts';
 import type * as states from './task-states.ts';
@@ -15,15 +16,15 @@ export function toIdle(
   return { ...task, state, detail, landing: null };
 }
 
-export function toReady(
+export function toRunnable(
   task: states.UnqueuedTask,
-  changes: Partial<states.ReadyTask> = {},
-): states.ReadyTask {
-  return { ...task, ...changes, state: 'ready' };
+  changes: Partial<states.RunnableTask> = {},
+): states.RunnableTask {
+  return { ...task, ...changes, state: RUNNABLE };
 }
 
 export function toPreparing(
-  task: states.ReadyTask,
+  task: states.RunnableTask,
   attempt: work.AttemptRecord,
 ): states.PreparingTask {
   return {
@@ -43,7 +44,7 @@ export function toWorking(
 }
 
 export function toTaking(
-  task: states.WithWorkspace<states.ReadyTask | states.BusyTask>,
+  task: states.WithWorkspace<states.RunnableTask | states.BusyTask>,
 ): states.TakingTask {
   return { ...task, state: 'taking' };
 }
@@ -56,8 +57,8 @@ export function toAssessing(task: states.UnqueuedTask): states.AssessingTask {
   return { ...task, state: 'vetting', isAssessing: true };
 }
 
-export function toAwaitingReviewer(task: states.UnqueuedTask): states.ReadyTask {
-  return toReady(task, {
+export function toAwaitingReviewer(task: states.UnqueuedTask): states.RunnableTask {
+  return toRunnable(task, {
     detail: 'waiting for the reviewer',
     workspace: null,
     reviewer: { budget: null },
@@ -65,7 +66,7 @@ export function toAwaitingReviewer(task: states.UnqueuedTask): states.ReadyTask 
 }
 
 export function toReviewing(
-  task: states.ReadyTask,
+  task: states.RunnableTask,
   reviewer: string,
   budget: number | null,
 ): states.ReviewingTask {
@@ -103,10 +104,10 @@ export function toHeld(
   return { ...withQueuedContent(task), state: 'held', detail, needsReview, landing: null };
 }
 
-export function toLanded(task: states.QueuedTask, commit: string): states.LandedTask {
+export function toReady(task: states.QueuedTask, commit: string): states.ReadyTask {
   return {
     ...withQueuedContent(task),
-    state: 'landed',
+    state: READY,
     detail: '',
     landing: null,
     round: null,

@@ -3,6 +3,7 @@
  * agents if one is working, else for checks if one is running, and else for Skein.
  */
 import type { work } from '../contracts/index.ts';
+import { RUNNABLE } from '../contracts/stored-names.ts';
 import { withRunningLanes } from './lanes.ts';
 import { awaitsBaseline, isReviewing } from './records.ts';
 
@@ -29,7 +30,7 @@ export function currentActivity(
   const isWorking = tasks.some(
     ({ state, landing }) => state === 'preparing' || state === 'taking' || landing !== null,
   );
-  return !isWorking && tasks.some(({ state }) => state === 'ready') ? 'agentsMs' : 'skeinMs';
+  return !isWorking && tasks.some(({ state }) => state === RUNNABLE) ? 'agentsMs' : 'skeinMs';
 }
 
 /**

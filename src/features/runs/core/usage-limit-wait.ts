@@ -2,6 +2,7 @@
  * Tells from a run's records whether the run can do nothing until a provider's usage limit resets.
  */
 import type { work } from '../contracts/index.ts';
+import { RUNNABLE } from '../contracts/stored-names.ts';
 import { Estimates } from '../plan/core/routing/estimates.ts';
 import { awaitedUsageLimit } from '../plan/core/routing/task-agents.ts';
 import { withRunningLanes } from './lanes.ts';
@@ -34,7 +35,7 @@ export function usageLimitWait(
   const estimates = new Estimates(run.spec.agents, tasks, run.spec.routing?.strategy);
   let first: work.UsageLimit | undefined;
   for (const task of tasks) {
-    if (task.state !== 'ready') continue;
+    if (task.state !== RUNNABLE) continue;
     const limit = awaitedUsageLimit(run, tasks, task, () => estimates, now);
     if (limit === undefined) return null;
     if (first === undefined || limit.until < first.until) first = limit;

@@ -22,6 +22,7 @@ import { costLimit } from '../budget/cost-limit.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import { unreachable } from '../../../core/kernel/index.ts';
 import { system } from '../../../core/contracts/index.ts';
+import { RUNNABLE } from '../contracts/stored-names.ts';
 import { work } from '../contracts/index.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
 import type {
@@ -42,7 +43,7 @@ import type {
   DispatchedTask,
   PreparingTask,
   QueuedTask,
-  ReadyTask,
+  RunnableTask,
   ReviewingTask,
   TakingTask,
   Task,
@@ -331,7 +332,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
         );
       case 'review':
         return this.#reviews.onReviewer(
-          task as ReviewingTask | ReadyTask,
+          task as ReviewingTask | RunnableTask,
           outcome as ActivityOutcome<work.ReviewerResult>,
         );
       case 'compose':
@@ -369,7 +370,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     // A pick ends without an activity, so the requests that waited for it start now.
     this.#replies.advance();
 
-    this.#scheduler.startReady();
+    this.#scheduler.startRunnable();
     if (this.#state.active.only === undefined) this.#probes.startNext();
     else this.#stopIfOnlyOthersRemain();
 
@@ -386,11 +387,11 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     const isUnsettled = (task: work.TaskRecord): boolean =>
       isBusy(task) ||
       task.landing !== null ||
-      (task.state === 'ready' && !this.#scheduler.isHalted(task));
+      (task.state === RUNNABLE && !this.#scheduler.isHalted(task));
     if (tasks.some((task) => this.#state.isInSession(task) && isUnsettled(task))) return;
 
     const hasOtherWork =
-      tasks.some((task) => !this.#state.isInSession(task) && task.state === 'ready') ||
+      tasks.some((task) => !this.#state.isInSession(task) && task.state === RUNNABLE) ||
       [...this.#state.probes.values()].some(({ state }) => state === 'waiting');
     if (hasOtherWork) {
       this.#stopping.stop('drained', 'it was resumed only to resolve a conflict', false);

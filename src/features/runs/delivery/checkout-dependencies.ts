@@ -2,6 +2,7 @@
  * Gives the checkout of `skein open` the packages that the task's checks had. It runs nothing in
  * the checkout, whose code nobody has reviewed.
  */
+import { supervisorName } from '../../../platform/halt/supervisor-name.ts';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessage } from '../../../core/kernel/errors.ts';
@@ -94,7 +95,7 @@ async function withSandbox<T>(
   const halt = {
     path: places.haltRecord,
     scopes: [`run/${run}`, ...scopes],
-    who: `warden open/${run}`,
+    who: supervisorName(`open/${run}`),
     answers: 'stop',
     process: ownIdentity(),
     record,

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { violationText } from '../../../core/structures/plain-names.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { applyCommitRules } from '../workspace/io/repository/commit-rules.ts';
 import {
   applyLand,
@@ -501,7 +502,7 @@ async function refuseIfHalted({ halts }: LocalLandSite, view: RunView): Promise<
 function withMerges(view: RunView, chosen: readonly string[]): string[] {
   const merges = view.tasks.filter(
     ({ merge, state, follows }) =>
-      merge !== undefined && state === 'landed' && chosen.includes(follows!),
+      merge !== undefined && state === READY && chosen.includes(follows!),
   );
   const picked = new Map(
     view.tasks.flatMap((task) => (isPick(task) ? [[task.spec.id, task.follows!]] : [])),

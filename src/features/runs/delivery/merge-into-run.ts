@@ -3,6 +3,7 @@
  * the live run, or resumes the run if it has ended.
  */
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
@@ -138,11 +139,11 @@ function chooseResolvingTask(
   const eligible = tasks.filter(
     (task) => replyRejectionReason(run, tasks.length, current(task), { text: '' }) === null,
   );
-  const landed = eligible.filter(({ state }) => state === 'landed');
+  const landed = eligible.filter(({ state }) => state === READY);
   const paths = new Set(conflicts);
   const chosen =
     landed.findLast(({ attempts }) => attempts.at(-1)!.files.some(({ path }) => paths.has(path))) ??
-    landed.findLast((task) => current(task).state === 'landed') ??
+    landed.findLast((task) => current(task).state === READY) ??
     landed.at(-1) ??
     tasks.at(-1);
   if (chosen === undefined) {

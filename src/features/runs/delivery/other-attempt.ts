@@ -4,6 +4,7 @@
  * there it becomes a follow-up that swaps the two changes.
  */
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { currentTask } from '../agents/core/conversation.ts';
@@ -53,7 +54,7 @@ export async function editsOfAttempt(
     });
   }
   const edit =
-    task.state === 'landed'
+    task.state === READY
       ? await swapOnTip(site, view, task, picked)
       : { change: picked.change, base: picked.base };
   return { edit: { ...edit, step: task.step }, markHandedIn: async () => {} };
@@ -66,7 +67,7 @@ async function swapOnTip(
   picked: work.AttemptRecord,
 ): Promise<{ readonly change: string; readonly base: string }> {
   const options = await runtimeGit(io, places, { run: spec.run, repository });
-  const winner = task.attempts.findLast(({ outcome }) => outcome === 'landed')!;
+  const winner = task.attempts.findLast(({ outcome }) => outcome === READY)!;
   let change = tip;
   // The first step undoes only the winner's own change, so that the reproduction stays.
   for (const step of [

@@ -46,6 +46,7 @@ import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './conflicts/request-resolution.ts';
 import { carriedTasks, confirmSelection, selectTasks, withheldError } from './task-selection.ts';
 import { TaskPullRequests } from './task-pull-requests.ts';
+import { READY } from '../contracts/stored-names.ts';
 
 /**
  * The pull requests that together contain a task's work. Tasks that depend on it are stacked on
@@ -69,7 +70,7 @@ export function tasksToPublish(
   named: readonly string[],
 ): string[] {
   const landed = tasks
-    .filter(({ state, follows }) => state === 'landed' && follows === undefined)
+    .filter(({ state, follows }) => state === READY && follows === undefined)
     .map((task) => task.spec.id);
   const originals = named.map((id) => {
     const task = tasks.find((one) => one.spec.id === id);

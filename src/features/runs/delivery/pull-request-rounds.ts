@@ -4,6 +4,7 @@
  */
 import { plural } from '../../../core/kernel/plural.ts';
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { describeLeftOut } from '../contracts/left-out.ts';
 import { completionText, labelText } from '../contracts/completion.ts';
 import { isPlainMerge } from '../verdict/core/earlier-work.ts';
@@ -37,8 +38,8 @@ export interface TaskText {
   readonly attention: readonly string[];
 }
 
-export function landedRounds(tasks: readonly work.TaskRecord[]): Round[] {
-  return tasks.filter((task) => task.state === 'landed' && !isPlainMerge(task)).map(toRound);
+export function readyRounds(tasks: readonly work.TaskRecord[]): Round[] {
+  return tasks.filter((task) => task.state === READY && !isPlainMerge(task)).map(toRound);
 }
 
 /** The last round has the evidence for all of them. `notes` are further things to look at. */
@@ -80,7 +81,7 @@ export function describeRounds(
  */
 export function taskNotes(task: work.TaskRecord): string[] {
   const { accepted = [], flaky = [] } = task;
-  const { approval, flagged = [] } = landedAttempt(task) ?? {};
+  const { approval, flagged = [] } = readyAttempt(task) ?? {};
   const decision = approval === undefined ? 'allowed in advance' : `approved by ${approval.by}`;
   const flags = flagged.filter(
     (flag) => !accepted.some(({ kind, detail }) => kind === flag.kind && detail === flag.detail),
@@ -101,7 +102,7 @@ export function taskNotes(task: work.TaskRecord): string[] {
 
 function toRound(task: work.TaskRecord): Round {
   const { spec, verdicts, verifiedBy = [], newTests, evidence } = task;
-  const said = landedAttempt(task)?.said ?? '';
+  const said = readyAttempt(task)?.said ?? '';
   const content = spec.continues === undefined ? taskContent(task) : null;
   const size =
     content && `${plural(content.filesTotal, 'file')}, +${content.added} -${content.removed}`;
@@ -162,8 +163,8 @@ function requirementItem({ text, status, tests, why = '' }: work.RequirementResu
   return `- ${isShown ? '✓' : '✗'} ${inlineProse(text)} (${plural(tests, isShown ? 'test' : 'failing test')})`;
 }
 
-function landedAttempt({ attempts }: work.TaskRecord): work.AttemptRecord | undefined {
-  return attempts.findLast(({ outcome }) => outcome === 'landed');
+function readyAttempt({ attempts }: work.TaskRecord): work.AttemptRecord | undefined {
+  return attempts.findLast(({ outcome }) => outcome === READY);
 }
 
 function reasonText({ kind, detail }: work.ReviewReason): string {

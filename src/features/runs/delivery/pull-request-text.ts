@@ -3,6 +3,7 @@
  * and agents is escaped, so that it stays plain text.
  */
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { truncate } from '../../../core/kernel/truncate.ts';
 import { labelText } from '../contracts/completion.ts';
 import type { RunView } from '../types.ts';
@@ -12,7 +13,7 @@ import { escapeMarkdown, oneLine } from '../verdict/core/markdown-text.ts';
 import { defuseTrailers, IDENTITY_TRAILER } from './core/commit-message.ts';
 import {
   describeRounds,
-  landedRounds,
+  readyRounds,
   type Round,
   taskNotes,
   type TaskText,
@@ -50,7 +51,7 @@ export function pullRequestText(
   const tasks = all.filter(
     ({ spec, follows }) => task === undefined || (follows ?? spec.id) === originalId,
   );
-  const landed = tasks.filter(({ state }) => state === 'landed');
+  const landed = tasks.filter(({ state }) => state === READY);
   const originals = landed.filter(({ follows }) => follows === undefined);
 
   const fitting = (items: readonly string[], charsMax: number): string[] => {
@@ -76,7 +77,7 @@ export function pullRequestText(
 
   const described = originals.map(({ spec: { id, title } }) => {
     const own = landed.filter(({ spec, follows }) => (follows ?? spec.id) === id);
-    const rounds = [...earlier, ...landedRounds(own)];
+    const rounds = [...earlier, ...readyRounds(own)];
     const { completion = '', evidence } = rounds.at(-1) ?? {};
     const row = `| ${escapeMarkdown(title)} | ${escapeMarkdown(labelText(completion, evidence))} |`;
     return {
@@ -99,7 +100,7 @@ export function pullRequestText(
     (checked.find(({ commit }) => commit === run.tip) ?? checked.at(-1))?.verdicts ??
     [];
   const notLanded = tasks.flatMap(({ state, follows, spec }) =>
-    state === 'landed' || follows !== undefined ? [] : `- ${inlineProse(spec.title)}`,
+    state === READY || follows !== undefined ? [] : `- ${inlineProse(spec.title)}`,
   );
   const carried = (run.spec.skipped ?? []).flatMap((skipped) =>
     skipped.carried === undefined

@@ -2,6 +2,7 @@
  * Runs a run's checks and its `regenerate` command outside its host, on commits that are about to
  * be delivered.
  */
+import { supervisorName } from '../../../platform/halt/supervisor-name.ts';
 import { join } from 'node:path';
 import type { work } from '../contracts/index.ts';
 import { rejectOnInterruption } from '../../../runtime/embedded/activity.ts';
@@ -182,7 +183,7 @@ async function withActivities<T>(
     halt: {
       path: places.haltRecord,
       scopes,
-      who: `warden land/${spec.run}`,
+      who: supervisorName(`land/${spec.run}`),
       // A halt command waits for this supervisor's acknowledgement only at the levels that abort
       // work.
       answers: 'stop',

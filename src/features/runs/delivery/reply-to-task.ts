@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 import { readImages, storeImages } from '../tasks/attached-images.ts';
 import { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
@@ -146,7 +147,7 @@ async function refuseObsoletePick(
   { state, merge, follows }: work.TaskRecord,
 ): Promise<void> {
   const picked = tasks.find(({ commit }) => commit === merge?.pick);
-  if (state === 'landed' || picked === undefined) return;
+  if (state === READY || picked === undefined) return;
   const { findTasksOn } = await import('./task-places.ts');
   const head = await resolveCommit(io, repository, 'HEAD');
   const commits = { base: spec.base, tasks: new Map([[picked.spec.id, picked.commit!]]) };

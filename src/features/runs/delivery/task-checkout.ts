@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { buildCommit, writeCommit } from '../workspace/io/repository/commits.ts';
 import { mergeTrees, runtimeGit } from '../workspace/io/repository/compose.ts';
@@ -220,7 +221,7 @@ export function latestWork(
   task: work.TaskRecord,
 ): { readonly commit: string; readonly base: string } {
   const last =
-    task.state === 'landed' ? undefined : task.attempts.findLast(({ change }) => change !== null);
+    task.state === READY ? undefined : task.attempts.findLast(({ change }) => change !== null);
   return last === undefined
     ? { commit: tip, base: tip }
     : { commit: last.change!, base: last.base };

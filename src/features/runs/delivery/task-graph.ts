@@ -4,6 +4,7 @@
  */
 import type { RunView } from '../types.ts';
 import { originalId } from './dismissals.ts';
+import { READY } from '../contracts/stored-names.ts';
 
 export class TaskGraph {
   /** The title of each node, in the order of the run. */
@@ -17,7 +18,7 @@ export class TaskGraph {
       task.carried ? { ...task, ...task.carried } : [],
     );
     const ready = tasks
-      .filter(({ state, follows }) => state === 'landed' && follows === undefined)
+      .filter(({ state, follows }) => state === READY && follows === undefined)
       .map(({ spec }) => spec);
     for (const { id, title } of [...carried, ...ready]) this.titles.set(id, title);
     for (const { id, tasks: commits } of carried) {

@@ -11,6 +11,7 @@ import type { LeftOutTask, RunView } from '../types.ts';
 import { originalId } from './dismissals.ts';
 import { TaskGraph } from './task-graph.ts';
 import { countReplies, findWithheldTasks, readRun } from './withheld-tasks.ts';
+import { READY } from '../contracts/stored-names.ts';
 
 export interface SelectionRequest {
   /** Empty for the whole run. Each task comes with its follow-ups. */
@@ -63,9 +64,7 @@ export async function selectTasks(
   const asked = named.length === 0 ? new Set(graph.titles.keys()) : graph.originals(named);
   const related = graph.withNeeds(asked);
   const wanted = withNeeds ? related : asked;
-  const ready = view.tasks.filter(
-    (task) => task.state === 'landed' && wanted.has(originalId(task)),
-  );
+  const ready = view.tasks.filter((task) => task.state === READY && wanted.has(originalId(task)));
   const kept = ready.flatMap((task) => (objections.has(originalId(task)) ? [] : task.spec.id));
   const readyIds = new Set(ready.map(originalId));
   const notReady = named.filter((id) => !readyIds.has(graph.original(id)));
@@ -159,7 +158,7 @@ export function carriedTasks({ run, tasks }: RunView, named: readonly string[]):
 /** The user's tasks that have no commit yet. */
 function unfinishedTasks({ tasks }: RunView): LeftOutTask[] {
   return tasks
-    .filter(({ spec, state, follows }) => spec.given && state !== 'landed' && follows === undefined)
+    .filter(({ spec, state, follows }) => spec.given && state !== READY && follows === undefined)
     .map(({ spec }) => ({
       task: spec.id,
       title: spec.title,

@@ -1,6 +1,7 @@
 /** Finds the ready tasks that a person has dismissed or sent back, and those that need them. */
 import { existsSync } from 'node:fs';
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { DISMISSED } from '../../../core/structures/plain-names.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
@@ -51,7 +52,7 @@ export async function findWithheldTasks(
   const dismissed = await dismissedTasks(repository, view);
   const conversations = groupRounds(view.tasks);
   for (const [id, rounds] of conversations) {
-    const objection = rounds[0]!.state === 'landed' ? objectionTo(rounds, dismissed.has(id)) : null;
+    const objection = rounds[0]!.state === READY ? objectionTo(rounds, dismissed.has(id)) : null;
     if (objection?.reason === 'not-corrected' && asIs.has(id)) takenAsIs.push(id);
     else if (objection !== null) objections.set(id, objection);
   }
@@ -114,7 +115,7 @@ function objectionTo(rounds: Rounds, isDismissed: boolean): Objection | null {
   if (isDismissed) return { reason: 'dismissed', detail: DISMISSED, cause: 'was dismissed' };
   const newest = rounds.at(-1)!;
   const { state, merge, cancelledBy, hasNewReply = false } = newest;
-  if (cancelledBy !== undefined || (state === 'landed' && !hasNewReply)) return null;
+  if (cancelledBy !== undefined || (state === READY && !hasNewReply)) return null;
 
   // A merge corrects nothing, unless a person has replied to it.
   const before = rounds.at(-2) ?? newest;
@@ -177,7 +178,7 @@ async function objectionToCarried(
 /** The ids of the finished rounds with work of the task's own, which a merge does not have. */
 function ownCommits(rounds: Rounds): string[] {
   return rounds.flatMap(({ spec, state, merge }) =>
-    state === 'landed' && merge === undefined ? spec.id : [],
+    state === READY && merge === undefined ? spec.id : [],
   );
 }
 

@@ -13,6 +13,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { memory } from '../../../core/contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import type { work } from '../contracts/index.ts';
 import { repositoryPlaces, readStore } from '../../../runtime/embedded/index.ts';
 import type { Durations } from '../core/index.ts';
@@ -73,7 +74,7 @@ export function extractRunFacts({ run, tasks }: RunView): readonly RunFact[] {
     if (last === undefined || !spec.given) return [];
     const ms = last.durationMs!;
     const refusals = attempts.filter(({ outcome }) => outcome === 'refused').length;
-    if (state !== 'landed') {
+    if (state !== READY) {
       const failure = last.failure.slice(0, FAILURE_CHARS_MAX);
       if (failure === '') return [];
       return [

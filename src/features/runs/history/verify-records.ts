@@ -19,6 +19,7 @@ import { parseEntryBody, changedOutcomes } from './run-logs.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { LedgerReport, RunView } from '../types.ts';
 import { damagedBlobs, type Referrer } from './stored-blobs.ts';
+import { READY } from '../contracts/stored-names.ts';
 
 /** The running totals of a run. A fork starts with those of its parent. */
 interface RunTotals {
@@ -301,7 +302,7 @@ function compareWithLedger(
     discrepancies.push(`${name} is in the ledger but has no record`);
   }
   for (const { spec, state, attempts } of tasks) {
-    if (state === 'landed' && attempts.every(({ outcome }) => outcome !== 'landed')) {
+    if (state === READY && attempts.every(({ outcome }) => outcome !== READY)) {
       discrepancies.push(
         `task ${spec.id} is recorded as finished, but none of its attempts was accepted`,
       );
@@ -356,9 +357,9 @@ function recordedAttempts(tasks: RunView['tasks']): (readonly [string, Attempt])
   return tasks.flatMap(({ spec, state, commit, attempts }) =>
     attempts.map(({ fence, agent, cost, outcome }) => {
       const landed =
-        state === 'landed' ? `landed as ${commit}` : `landed, though its task is ${state}`;
+        state === READY ? `landed as ${commit}` : `landed, though its task is ${state}`;
       const end =
-        outcome === 'landed'
+        outcome === READY
           ? landed
           : outcome === 'refused' || outcome === 'agent-failed'
             ? 'refused'

@@ -289,7 +289,7 @@ async function withInherited(
   const needed = new Set([...needs.values()].flat());
   if (needed.size === 0) return tasks;
 
-  const { findInBase, inheritedResults, readLandedDecisions } =
+  const { findInBase, inheritedResults, readReadyDecisions } =
     await import('../history/earlier-work/decisions.ts');
   const matcher = new TaskMatcher(tasks, undefined);
   // A task that the list marks as done has no spec, so it is recognised by its id.
@@ -301,7 +301,7 @@ async function withInherited(
     return done === undefined ? matcher.match(`${IDENTITY_TRAILER}: ${identity}`).same : [done];
   };
 
-  const stored = await readLandedDecisions(repositoryPlaces(top));
+  const stored = await readReadyDecisions(repositoryPlaces(top));
   const ids = new Map(
     stored.map((one) => [
       one,

@@ -5,6 +5,7 @@
  */
 import { costLimit, isCostLimitExplicit } from '../budget/cost-limit.ts';
 import type { work } from '../contracts/index.ts';
+import { RUNNABLE } from '../contracts/stored-names.ts';
 import { allot, type TaskUsage, findExhaustedLimit } from '../budget/allowance.ts';
 import { formatExceededLimit } from '../budget/limit-text.ts';
 import { spendingCap } from '../budget/draws.ts';
@@ -94,7 +95,7 @@ export class StandaloneSpending {
       spent: this.spent,
       used: { [name]: { cost: this.spent, tokens: this.tokens } },
     };
-    const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name);
+    const allotted = allot(spender, [{ state: RUNNABLE, attempts: this.#attempts }], name);
     const exceeded = allotted.kind === 'over' ? allotted.over : findExhaustedLimit(spender, name);
     if (exceeded !== null) {
       return refuse({ kind: 'policy', what: this.describeLimit(exceeded), next: '' });

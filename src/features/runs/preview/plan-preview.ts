@@ -1,6 +1,7 @@
 /** Decides what the preview of a task serves: which commit, and with which commands. */
 import { posix } from 'node:path';
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { type GitIo, type ReadTree, readTree } from '../workspace/io/index.ts';
@@ -108,7 +109,7 @@ export async function planPreview(
     idleMinutes: settings['idle-minutes'] ?? IDLE_MINUTES,
     // As for the checks, only dependencies that a person has approved or allowed are downloaded.
     installOnline:
-      task.state === 'landed' && view.tasks.some(({ installOnline }) => installOnline === true),
+      task.state === READY && view.tasks.some(({ installOnline }) => installOnline === true),
     isDjango: has(processes[0]!, 'manage.py'),
   };
 }

@@ -1,5 +1,6 @@
 /** Tells which commit a task's preview shows. */
 import type { work } from '../contracts/index.ts';
+import { READY } from '../contracts/stored-names.ts';
 import { findTask } from '../delivery/reply-to-task.ts';
 import { roundsOf } from '../task-rounds.ts';
 import type { RunView } from '../types.ts';
@@ -17,6 +18,6 @@ export function previewedChange(view: RunView, id: string): PreviewedChange {
   const newest = findTask(view, id);
   const task =
     roundsOf(view.tasks, newest).findLast(({ cancelledBy }) => cancelledBy === undefined) ?? newest;
-  if (task.state === 'landed') return { task, commit: task.commit ?? view.run.tip };
+  if (task.state === READY) return { task, commit: task.commit ?? view.run.tip };
   return { task, commit: task.state === 'held' ? taskContent(task)?.commit : undefined };
 }

@@ -307,7 +307,7 @@ function compatibilityLines(
 function directionLines(title: string, answer: CompatibilityAnswer, style: Style): string[] {
   // `symbol` names its glyphs after the task states of a run. Here they only mean passed, failed
   // and undecided.
-  if (answer.answer === 'yes') return [`  ${symbol(style, 'landed')} ${title}`];
+  if (answer.answer === 'yes') return [`  ${symbol(style, 'success')} ${title}`];
   const mark = style.paint(
     'alarm',
     symbol(style, answer.answer === 'no' ? 'refused' : 'unavailable'),

@@ -210,7 +210,7 @@ function reportLines({ fit, repository, findings: all }: DoctorDocument, style: 
     ...passed.flatMap(({ about, what }) =>
       beside(
         style,
-        `  ${symbol(style, 'landed')} ${pad(clean(about), width)}`,
+        `  ${symbol(style, 'success')} ${pad(clean(about), width)}`,
         width + 4,
         clean(what),
         LINES_MAX,

@@ -505,7 +505,7 @@ function flowText(flow: FlowSnapshot, style: Style): string[] {
       release.state === 'rolled-back'
         ? 'refused'
         : release.state === 'promoted'
-          ? 'landed'
+          ? 'success'
           : 'working';
     const tone = release.state === 'rolled-back' ? 'alarm' : 'plain';
     return [

@@ -163,7 +163,7 @@ function reportLines(
   );
   const activeFaults = Object.entries(faults).filter(([, value]) => value !== 0 && value !== false);
   const build = `  ${style.paint('dim', `build skein ${skein} (code ${code}), node ${node}, ${platform}`)}`;
-  const summary = `${style.paint(failed === null ? 'dim' : 'alarm', symbol(style, failed === null ? 'landed' : 'refused'))} ${plural(all.seeds, 'seed')}, ${all.failures} failed, ${plural(all.events, 'event')}, combined hash ${all.hash}`;
+  const summary = `${style.paint(failed === null ? 'dim' : 'alarm', symbol(style, failed === null ? 'success' : 'refused'))} ${plural(all.seeds, 'seed')}, ${all.failures} failed, ${plural(all.events, 'event')}, combined hash ${all.hash}`;
   // Details are printed only for a single seed, a failure or a trace.
   if (all.seeds > 1 && failed === null && !all.trace) return [summary, build];
   return [

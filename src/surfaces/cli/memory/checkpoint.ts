@@ -41,7 +41,7 @@ export async function checkpoint(
   const comparison = await compareWithCheckpoint(options, scope, given);
   if (comparison === null) throw new ProblemError(noSuchScope);
   print({ schema: 'skein.memory-compared.v1', scope, found: comparison }, (style) => [
-    `${symbol(style, comparison === 'same' ? 'landed' : 'refused')} ${COMPARISON_TEXTS[comparison]}`,
+    `${symbol(style, comparison === 'same' ? 'success' : 'refused')} ${COMPARISON_TEXTS[comparison]}`,
   ]);
   return comparison === 'same' ? 0 : 1;
 }

@@ -141,7 +141,7 @@ export async function resolveConflict(
   };
   return done(
     print(document, (style) => [
-      `${symbol(style, 'landed')} ${clean(conflict.about)}: resolved; other replicas of ${conflict.scope} get the result at the next sync`,
+      `${symbol(style, 'success')} ${clean(conflict.about)}: resolved; other replicas of ${conflict.scope} get the result at the next sync`,
     ]),
   );
 }

@@ -116,7 +116,7 @@ function printAgreement(agreement: Agreement, print: PrintResult): ExitCode {
     status === 'lost' ? `add --replaces ${winner} to replace it` : `skein memory agreement ${id}`;
   print({ schema: 'skein.memory-agreement.v1', ...agreement }, (style) =>
     status === 'agreed'
-      ? [`${symbol(style, 'landed')} ${detail}`]
+      ? [`${symbol(style, 'success')} ${detail}`]
       : [
           `${style.paint('alarm', 'skein:')} ${clean(detail)}`,
           `${style.paint('dim', 'next:')}  ${next}`,

@@ -69,7 +69,7 @@ export async function encrypt(
     value: print(
       { schema: 'skein.memory-sealed.v1', scope, members: count('member'), relays: count('relay') },
       (style) => [
-        `${symbol(style, 'landed')} ${scope} is encrypted; added ${plural(count('member'), 'member')} and ${plural(count('relay'), 'relay')}`,
+        `${symbol(style, 'success')} ${scope} is encrypted; added ${plural(count('member'), 'member')} and ${plural(count('relay'), 'relay')}`,
         style.paint('dim', `skein memory learn 'text for members only' --scope ${name}`),
       ],
     ),
@@ -98,7 +98,7 @@ export async function revoke(
   return {
     ok: true,
     value: print({ schema: 'skein.memory-revoked.v1', scope: name, who: host }, (style) => [
-      `${symbol(style, 'landed')} revoked ${host}: it cannot read what members write to ${name} after they have synced this change`,
+      `${symbol(style, 'success')} revoked ${host}: it cannot read what members write to ${name} after they have synced this change`,
     ]),
   };
 }

@@ -102,7 +102,7 @@ export async function group(
   const { quorum } = storedGroup(local[0]!.options)!;
   return done(
     print({ schema: 'skein.memory-group.v1', protocol, quorum, members }, (style) => [
-      `${symbol(style, 'landed')} joined a ${protocol} group: ${quorum} of its ${members.length} members must agree`,
+      `${symbol(style, 'success')} joined a ${protocol} group: ${quorum} of its ${members.length} members must agree`,
       style.paint(
         'dim',
         'keep each member running with skein memory vote, then use skein memory learn --consensus',

@@ -16,7 +16,7 @@ export async function learn(
   const user = flags.text('user');
   const learned = await learnIn(target, readStatement(words, flags), flags.text('scope'), user);
   return print(learnedDocument(learned), (style) => [
-    `${symbol(style, 'landed')} remembered ${user === null ? `in ${learned.scope}` : `for ${clean(user)}`}  ${style.paint('dim', learned.id)}`,
+    `${symbol(style, 'success')} remembered ${user === null ? `in ${learned.scope}` : `for ${clean(user)}`}  ${style.paint('dim', learned.id)}`,
   ]);
 }
 

@@ -31,7 +31,7 @@ export async function revise(
   };
   return done(
     print(document, (style) => [
-      `${symbol(style, 'landed')} revised ${changed.join(', ')}`,
+      `${symbol(style, 'success')} revised ${changed.join(', ')}`,
       ...remaining.map((line) => clean(line)),
     ]),
   );

@@ -70,7 +70,7 @@ export async function share(
   const to = scope ?? recipient!;
   return done(
     print({ schema: 'skein.memory-shared.v1', id, with: to, copy: answer.id ?? null }, (style) => [
-      `${symbol(style, 'landed')} ${scope === null ? 'offered a copy to' : 'copied to'} ${to}`,
+      `${symbol(style, 'success')} ${scope === null ? 'offered a copy to' : 'copied to'} ${to}`,
     ]),
   );
 }
@@ -114,7 +114,7 @@ export async function accept(
   const { share: id, from } = offer;
   return done(
     print({ schema: 'skein.memory-accepted.v1', share: id, from, confidence: percent }, (style) => [
-      `${symbol(style, 'landed')} accepted, recorded as reported by ${authorName(from)}`,
+      `${symbol(style, 'success')} accepted, recorded as reported by ${authorName(from)}`,
     ]),
   );
 }

@@ -180,7 +180,7 @@ export async function sync(
         style,
         results.map((each): Cell[] => [
           {
-            text: symbol(style, each.detail === '' ? 'landed' : 'refused'),
+            text: symbol(style, each.detail === '' ? 'success' : 'refused'),
             tone: each.detail === '' ? 'plain' : 'alarm',
           },
           { text: each.scope },

@@ -79,7 +79,7 @@ async function importFiles(
   const { imported, skipped, replaced = 0, warnings } = result;
   return done(
     print({ schema: 'skein.memory-imported.v1', ...result }, (style) => [
-      `${symbol(style, 'landed')} imported ${plural(imported, 'memory', 'memories')}${skipped === 0 ? '' : `; ${skipped} already known`}${replaced === 0 ? '' : `; ${replaced} replaced or deleted`}`,
+      `${symbol(style, 'success')} imported ${plural(imported, 'memory', 'memories')}${skipped === 0 ? '' : `; ${skipped} already known`}${replaced === 0 ? '' : `; ${replaced} replaced or deleted`}`,
       ...warnings.map((warning) => style.paint('dim', clean(warning))),
     ]),
   );
@@ -119,7 +119,7 @@ async function exportFile(
   }
   return done(
     print({ schema: 'skein.memory-exported.v1', file, ...result }, (style) => [
-      `${symbol(style, 'landed')} exported ${plural(result.exported, 'memory', 'memories')} to ${clean(file)}`,
+      `${symbol(style, 'success')} exported ${plural(result.exported, 'memory', 'memories')} to ${clean(file)}`,
       ...notes.map((note) => style.paint('dim', note)),
     ]),
   );

@@ -21,7 +21,7 @@ import { objectionLines } from './objection-text.ts';
 import { verdictRow } from './report.ts';
 
 const SYMBOLS = {
-  passed: 'landed',
+  passed: 'success',
   held: 'conflict',
   rejected: 'refused',
   empty: 'waiting',

@@ -9,6 +9,7 @@ import { isRejected } from '../../shared/attempt-text.ts';
 import type { Comparison, RunSummary } from '../../shared/schema.ts';
 import { type Cell, clean, costAmount, type Style, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
+import { READY } from '../../../features/runs/contracts/stored-names.ts';
 
 type Task = RunSummary['tasks'][number];
 type Attempt = Task['attempts'][number];
@@ -25,7 +26,7 @@ const SIDES_ACROSS = 4; // with more sides than this, the table by task is too w
 
 /** The outcomes of an attempt whose agent exited normally and submitted a change. */
 const SUBMITTED_OUTCOMES: ReadonlySet<Attempt['outcome']> = new Set([
-  'landed',
+  READY,
   'outscored',
   'candidate',
   'sent-back',
@@ -76,7 +77,7 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
 export function compareAgents(run: RunSummary): Comparison {
   const attempts = run.tasks.flatMap((task) => task.attempts);
   const landedCount = (name: string): number =>
-    attempts.filter((attempt) => attempt.agent === name && attempt.outcome === 'landed').length;
+    attempts.filter((attempt) => attempt.agent === name && attempt.outcome === READY).length;
   const names = [...new Set(attempts.map((attempt) => attempt.agent))].toSorted(
     (a, b) => landedCount(b) - landedCount(a) || (a < b ? -1 : 1),
   );
@@ -122,10 +123,10 @@ function computeFigures(tasks: readonly Task[], isCounted: (attempt: Attempt) =>
   const count = (test: (attempt: Attempt) => boolean): number =>
     attempts.filter((each) => each.role === undefined && test(each)).length;
   const landedTasks = tasks.filter((task) =>
-    task.attempts.some((each) => each.outcome === 'landed' && isCounted(each)),
+    task.attempts.some((each) => each.outcome === READY && isCounted(each)),
   );
   const known = attempts.flatMap((attempt) => (attempt.cost === 'unknown' ? [] : [attempt.cost]));
-  const landed = count((attempt) => attempt.outcome === 'landed');
+  const landed = count((attempt) => attempt.outcome === READY);
   return {
     tasks: tasks.length,
     landed,

@@ -31,6 +31,7 @@ import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 import { dismissedTasks } from '../../../features/runs/delivery/dismissals.ts';
 import { readChangeSizes } from '../../../features/runs/history/task-change.ts';
+import { READY } from '../../../features/runs/contracts/stored-names.ts';
 
 /**
  * Exits with 0 once every rejection is recorded, or every approved change is on the run's branch
@@ -179,7 +180,7 @@ async function decideChanges(
   const summary = await refreshSummary(runs, view, surface);
   const results = summary.tasks.filter(({ id }) => ids.includes(id));
   const next = nextCommands(summary);
-  const areAllReady = results.every(({ state }) => state === 'landed');
+  const areAllReady = results.every(({ state }) => state === READY);
   const exit = decision === 'reject' ? 0 : areAllReady ? await failOnExit(view, flags, surface) : 1;
   const remembered = memoryReports.flatMap((one) => one.remembered);
   const notes = [...new Set(memoryReports.flatMap((one) => one.notes))];
@@ -246,7 +247,7 @@ function resultLines(
   if (decision === 'reject') {
     return [`${id} was rejected; its next attempt receives the diff and your reason`];
   }
-  if (task.state === 'landed') {
+  if (task.state === READY) {
     return [
       `${id} is ready as ${task.commit!.slice(0, 9)}`,
       ...wrap(style, clean(landedStatusText(task)), 2),

@@ -5,6 +5,7 @@
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/runs/index.ts';
 import type { work } from '../../../features/runs/contracts/index.ts';
+import { READY } from '../../../features/runs/contracts/stored-names.ts';
 import { taskContent } from '../../../features/runs/verdict/evidence-display.ts';
 import { completionText } from '../../../features/runs/contracts/completion.ts';
 import type { AgentStep } from '../../shared/agent-activity.ts';
@@ -225,8 +226,8 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
         ...(step === '' ? {} : { step }),
       });
     }
-    if (task.state === 'landed' && old?.state !== 'landed') {
-      const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
+    if (task.state === READY && old?.state !== READY) {
+      const winner = task.attempts.findLast((attempt) => attempt.outcome === READY);
       const { filesTotal = 0, added = 0, removed = 0 } = taskContent(task) ?? {};
       events.push({
         type: 'landed',

@@ -15,6 +15,7 @@ import { skipNotes } from '../../../features/runs/contracts/completion.ts';
 import type { RunNews, RunView } from '../../../features/runs/index.ts';
 import { withRunningLanes } from '../../../features/runs/projection.ts';
 import type { work } from '../../../features/runs/contracts/index.ts';
+import { READY, RUNNABLE } from '../../../features/runs/contracts/stored-names.ts';
 import { type Activity, activityText } from '../../shared/agent-activity.ts';
 import {
   attemptCountText,
@@ -119,7 +120,9 @@ export function frame(
     addDetail(`  ${symbol(style, 'waiting')}  ${taskName(task)}  ${clean(task.detail)}`);
   }
   const more = rows.length - shown.length;
-  const waiting = tasks.filter((task) => task.state === 'waiting' || task.state === 'ready').length;
+  const waiting = tasks.filter(
+    (task) => task.state === 'waiting' || task.state === RUNNABLE,
+  ).length;
   const counts = [
     more > 0 ? `${more} more running` : '',
     waiting > 0 ? `${waiting} waiting` : '',
@@ -137,7 +140,7 @@ function taskName({ spec, follows }: work.TaskRecord): string {
 
 /** Whether the task waits to continue, as after a rate limit. Its `detail` gives the reason. */
 function isPaused({ state, detail, attempts }: work.TaskRecord): boolean {
-  return state === 'ready' && detail !== '' && attempts.at(-1)?.outcome === 'interrupted';
+  return state === RUNNABLE && detail !== '' && attempts.at(-1)?.outcome === 'interrupted';
 }
 
 /** The run's phase, task counts, time and cost in one line. */
@@ -156,7 +159,7 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   const open = tasks.filter((task) => task.state === 'open').length;
   const parts = [`run ${run.spec.run}`, label];
   if (tasks.length > 0) {
-    parts.push(`${tasks.filter((task) => task.state === 'landed').length}/${tasks.length} done`);
+    parts.push(`${tasks.filter((task) => task.state === READY).length}/${tasks.length} done`);
   }
   const held = tasks.filter((task) => task.state === 'held').length;
   if (held > 0) parts.push(`${held} to review`);
@@ -223,7 +226,7 @@ export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: S
     ...(verdict.status === 'timed-out' && counts.length > 0 ? ['timed out'] : []),
     ...(hasPassed ? [time] : []),
   ].join(', ');
-  const text = `${symbol(style, hasPassed ? 'landed' : verdict.status === 'green' ? 'unavailable' : 'refused')} baseline: ${clean(verdict.check)}  ${resultText}`;
+  const text = `${symbol(style, hasPassed ? 'success' : verdict.status === 'green' ? 'unavailable' : 'refused')} baseline: ${clean(verdict.check)}  ${resultText}`;
   const tone = hasPassed
     ? 'dim'
     : ['green', 'unavailable'].includes(verdict.status)
@@ -346,9 +349,12 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       const text = `${symbol(style, 'between')} ${taskName(task)} was sent back${reason === '' ? '' : `: ${clean(reason)}`}`;
       news.push(clip(style, text, style.width));
     }
-    if (task.state === 'landed' && old?.state !== 'landed') {
+    if (task.state === READY && old?.state !== READY) {
       news.push(
-        style.paint('dim', clip(style, `${symbol(style, 'landed')} ${name} is ready`, style.width)),
+        style.paint(
+          'dim',
+          clip(style, `${symbol(style, 'success')} ${name} is ready`, style.width),
+        ),
         ...combinedNotes(task.combined).flatMap((note) => wrap(style, clean(note), 2)),
       );
     }

@@ -53,6 +53,7 @@ import {
 } from '../../shared/summary-text.ts';
 import { spellOut } from '../../../core/structures/invisible-text.ts';
 import { deliveredTasks, wholeTaskDocuments } from '../../shared/whole-tasks.ts';
+import { READY, RUNNABLE } from '../../../features/runs/contracts/stored-names.ts';
 type Attempt = Task['attempts'][number];
 
 const OUTCOME_EXPLANATIONS: Record<Exclude<Attempt['outcome'], 'conflict'>, string> = {
@@ -125,7 +126,7 @@ export function runReportLines(
       : []),
     ...(whole.tasks.some(
       ({ id, state, merge, dismissed }) =>
-        state === 'landed' && merge === undefined && !dismissed && !delivered.has(id),
+        state === READY && merge === undefined && !dismissed && !delivered.has(id),
     )
       ? [
           `git diff HEAD...skein/${summary.run}`,
@@ -221,13 +222,13 @@ function dismissedPart(run: string, tasks: readonly Task[], style: Style): strin
 
 function finishedLines(landed: readonly Task[], style: Style): string[] {
   const rows = landed.map((task): Cell[] => {
-    const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
+    const winner = task.attempts.findLast((attempt) => attempt.outcome === READY);
     // For a task that a goal found, `vet` is the result of the goal's judge. `closed` lists the
     // items that the change fixed, such as lint findings, and `more` counts further ones.
     const fixedCount = (winner?.vet?.closed.length ?? 0) + (winner?.vet?.more ?? 0);
     const { filesTotal = 0, added = 0, removed = 0 } = task.content ?? {};
     return [
-      { text: symbol(style, 'landed'), tone: 'dim' },
+      { text: symbol(style, 'success'), tone: 'dim' },
       { text: clean(task.id) },
       { text: titleBeside(task.id, task.title) },
       { text: clean(winner?.agent ?? ''), tone: 'dim' },
@@ -312,7 +313,7 @@ export function heldLines(task: Task, style: Style, max = Infinity): string[] {
   const { id, title: name, needsReview = [] } = task;
   const more = needsReview.length - max;
   return [
-    `  ${task.state === 'landed' ? symbol(style, 'landed') : style.paint('conflict', symbol(style, 'conflict'))} ${clip(style, `${clean(id)}  ${titleBeside(id, name)}`.trimEnd(), style.width - 4)}`,
+    `  ${task.state === READY ? symbol(style, 'success') : style.paint('conflict', symbol(style, 'conflict'))} ${clip(style, `${clean(id)}  ${titleBeside(id, name)}`.trimEnd(), style.width - 4)}`,
     ...needsReview
       .slice(0, max)
       .flatMap(({ kind, detail }) =>
@@ -412,7 +413,7 @@ function rejectedPart(tasks: readonly Task[], style: Style): string[] {
   const lines = tasks.flatMap((task) =>
     groupRejections(task, style).flatMap(({ first, last, why }) => {
       const sequel = first.candidate === true ? ' (another attempt passed)' : ' (passed later)';
-      const later = task.state === 'landed' ? style.paint('dim', sequel) : '';
+      const later = task.state === READY ? style.paint('dim', sequel) : '';
       const which =
         first === last
           ? attemptName(first, task.attempts)
@@ -575,17 +576,17 @@ function notDoneReason(task: Task, summary: RunSummary): string {
         ? 'not attempted'
         : `after ${attemptCountText(task.attempts)}`;
     case 'blocked':
-      return `waiting for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
+      return `waiting for ${task.needs.filter((need) => state.get(need) !== READY).join(', ')}`;
     case 'failed':
       return clean(taskDetailText(task.detail));
     default:
       if (summary.reason === 'baseline-failed') return 'not started';
       if (awaitsPerson(summary.reason) && task.state === 'waiting' && task.needs.length > 0) {
-        return `waiting for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
+        return `waiting for ${task.needs.filter((need) => state.get(need) !== READY).join(', ')}`;
       }
       return summary.phase === 'stopped' || summary.phase === 'interrupted'
         ? unfinishedText(summary)
-        : task.state === 'ready'
+        : task.state === RUNNABLE
           ? 'queued'
           : task.state;
   }
@@ -758,7 +759,7 @@ export function verdictRow(verdict: Verdict, source: string, style: Style): Cell
   const resultText = (unavailable ? '' : counts.join(', ')) || checkResultText(verdict);
   return [
     hasPassed
-      ? { text: symbol(style, 'landed'), tone: 'dim' }
+      ? { text: symbol(style, 'success'), tone: 'dim' }
       : {
           text: symbol(style, unavailable ? 'unavailable' : 'refused'),
           tone: unavailable ? 'plain' : 'alarm',

@@ -47,7 +47,7 @@ const STATE_SYMBOLS = {
   vetting: 'working',
   queued: 'queued',
   landing: 'queued',
-  landed: 'landed',
+  landed: 'success',
   open: 'open',
   failed: 'open',
   blocked: 'blocked',

@@ -33,6 +33,7 @@ import {
 } from '../../shared/surface.ts';
 import { dismissedTasks } from '../../../features/runs/delivery/dismissals.ts';
 import { readChangeSizes } from '../../../features/runs/history/task-change.ts';
+import { READY } from '../../../features/runs/contracts/stored-names.ts';
 
 export interface RunDisplay {
   /** Shows the plan, before anything that costs money is started. */
@@ -296,8 +297,7 @@ function uncheckedWarning({ run, tasks }: RunView): string[] {
     return [];
   }
   const hasPassed = tasks.some(
-    ({ state, verdicts }) =>
-      state === 'landed' && verdicts.some(({ status }) => status === 'green'),
+    ({ state, verdicts }) => state === READY && verdicts.some(({ status }) => status === 'green'),
   );
   if (run.baseline.verdicts.length === 0 && hasPassed) {
     return ['the checks came with the tasks themselves, so review them too'];

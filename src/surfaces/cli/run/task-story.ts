@@ -3,6 +3,7 @@
  * decided in between.
  */
 import type { work } from '../../../features/runs/contracts/index.ts';
+import { READY } from '../../../features/runs/contracts/stored-names.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { completionText, labelText } from '../../../features/runs/contracts/completion.ts';
 import { taskDetailText, violationText } from '../../../core/structures/plain-names.ts';
@@ -52,7 +53,7 @@ export function taskStory(
   );
   const passages = [...others, ...attempts].toSorted((a, b) => a.at - b.at);
   // A reply can follow the commit, and begins the next round.
-  const committedAt = task.attempts.findLast(({ outcome }) => outcome === 'landed')?.endedAt;
+  const committedAt = task.attempts.findLast(({ outcome }) => outcome === READY)?.endedAt;
   const at = committedAt ?? Math.max(lines.at(-1)!.at, passages.at(-1)?.at ?? 0);
   return [
     ...passages,
@@ -92,7 +93,7 @@ function workDone({ files, filesTotal, said = '', decisionRecord }: work.Attempt
 function attemptResult(attempt: work.AttemptRecord, task: work.TaskRecord): string[] {
   const { outcome, role, violations, failure } = attempt;
   const result = outcomeText(outcome, role);
-  if (outcome === 'landed') {
+  if (outcome === READY) {
     const passed = task.verdicts.filter(hasCheckPassed).map(({ check }) => check);
     return passed.length === 0 ? [] : [`passed ${passed.join(', ')}`];
   }
@@ -121,7 +122,7 @@ function attemptResult(attempt: work.AttemptRecord, task: work.TaskRecord): stri
 
 function taskResult(run: string, task: work.TaskRecord): string {
   const { state, detail, commit, verdicts, verifiedBy = [], newTests, evidence } = task;
-  if (state !== 'landed') {
+  if (state !== READY) {
     return detail === '' ? stateText(task) : `${stateText(task)}: ${taskDetailText(detail)}`;
   }
   return `committed to skein/${run} as ${(commit ?? '').slice(0, 9)}: ${labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence)}`;

@@ -173,13 +173,13 @@ class Shop implements Scenario {
       if (mine.some(({ by }, at) => by !== `${at + 1}`)) {
         reportViolation('memory', `i${n} counted ${mine.map(({ by }) => by).join(', ')}`);
       }
-      const editions = this.#begun
+      const canaries = this.#begun
         .filter(({ item }) => item === `i${n}`)
         .map(({ isNext }) => isNext);
       if (
         this.#isGood &&
-        editions.lastIndexOf(false) > editions.indexOf(true) &&
-        editions.includes(true)
+        canaries.lastIndexOf(false) > canaries.indexOf(true) &&
+        canaries.includes(true)
       ) {
         reportViolation('edition', `i${n} went back to the edition before`);
       }
@@ -192,7 +192,7 @@ const run = (
   isGood: boolean,
   plant: (room: Actor) => Actor = (room) => room,
 ): SimulationResult => {
-  // Crashes from the first message to the last, and failures that both editions have.
+  // Crashes from the first message to the last, and failures that both canaries have.
   const often = {
     crash: [0.001, 0.002, 0.004][seed % 3]!,
     crashesMax: 20,

@@ -14,7 +14,7 @@ import {
   replayFlow,
   Type,
 } from '../../../../src/entry/index.ts';
-import { decideEdition } from '../../../../src/features/fleet/engine/inspection/inspect.ts';
+import { decideCanary } from '../../../../src/features/fleet/engine/inspection/inspect.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 
 const closed = { additionalProperties: false } as const;
@@ -466,11 +466,11 @@ describe('a fleet', () => {
     );
     const edition = { agent: 'bill', edition: bill.plan.canary!.edition };
     const first = await open({ agents: [bill] });
-    await decideEdition(home, 'shop', edition, 'promoted', 'ann');
+    await decideCanary(home, 'shop', edition, 'promoted', 'ann');
     await first.send(Asked, { item: 'a', n: 1 });
     await working.promise;
     await flows.pop()!.close();
-    await decideEdition(home, 'shop', edition, 'rolled-back', 'ann');
+    await decideCanary(home, 'shop', edition, 'rolled-back', 'ann');
     const again = await open({ agents: [bill] });
     await again.settled();
     expect(calls).toBe(1);

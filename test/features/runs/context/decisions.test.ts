@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import {
   findInBase,
-  readLandedDecisions,
+  readReadyDecisions,
 } from '../../../../src/features/runs/history/earlier-work/decisions.ts';
 import { ledgerDiscrepancies } from '../../../../src/features/runs/history/verify-records.ts';
 import { viewFromRecords } from '../../../../src/features/runs/projection.ts';
@@ -215,7 +215,7 @@ it("passes an agent's design decisions to a later run while their change is in t
         io,
         top,
         git(top, 'rev-parse', 'HEAD'),
-        await readLandedDecisions(repositoryPlaces(top)),
+        await readReadyDecisions(repositoryPlaces(top)),
       )
     ).map(({ run: number }) => number);
   expect(await inBase()).toEqual(['2']);

@@ -5,8 +5,7 @@
  *
  * This file loads the records and dispatches the inputs to two helpers:
  * - `Workload` holds the items and the agents' queues (`lines`).
- * - `HandlerRuns` starts handlers and processes their reports and outcomes. Its `editions` are the
- *   canaries.
+ * - `HandlerRuns` starts handlers and processes their reports and outcomes.
  *
  * A *gated* message, whose contract has the risk `gated`, passes through the host's policy gate and
  * then comes back to the actor.
@@ -359,7 +358,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
         queue.rate = new RateAllowance(queue.agent.rateLimit, now, rates.get(name));
       }
     }
-    runs.editions.load(releases, now, out);
+    runs.canaries.load(releases, now, out);
     runs.budgets.loaded(now, out);
 
     runs.inherit(
@@ -465,7 +464,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
         buildFlowStatus(this.#outline, {
           queues: lines,
           counts: counters.counts,
-          releases: this.#runs.editions.releases,
+          releases: this.#runs.canaries.releases,
           approvals: approvals.waiting(),
           budgets: this.#runs.budgets.status(),
           breakers: this.#runs.breakers,
@@ -688,12 +687,12 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       const { to, ...receipt } = data as flow.Transferred;
       work.partition!.streams.acknowledge(to, receipt, out);
     } else if (type === AdvanceIntent.type) {
-      this.#runs.editions.advance(data as Advance, context.now, out);
+      this.#runs.canaries.advance(data as Advance, context.now, out);
     } else if (type === flow.StopIntent.type) {
       this.#runs.isStopped = true;
       if (this.#runs.count > 0) out.put(STOPPED_TABLE, FLOW_ACTOR, true);
     } else {
-      this.#runs.editions.decide(data as flow.Decide, context.now, out);
+      this.#runs.canaries.decide(data as flow.Decide, context.now, out);
     }
   }
 

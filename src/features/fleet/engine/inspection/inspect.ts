@@ -92,7 +92,7 @@ function storePath(home: string, name: string): string {
 export type CanaryDecisionEffect = 'live' | 'noted';
 
 /** Promotes or rolls back the canary version `edition` of an agent. `by` names the operator. */
-export async function decideEdition(
+export async function decideCanary(
   home: string,
   name: string,
   { agent, edition }: { readonly agent: string; readonly edition: string },

@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { isContender } from '../../core/records.ts';
 import { syncPath, writeAtomic } from '../../../../runtime/embedded/atomic-file.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
@@ -84,10 +85,10 @@ export function pendingMemoryAction(
   if (kind === 'objection') return 'learn';
   if (task === undefined || task.fence < fence) return 'wait';
   if (kind === 'lesson') {
-    if (task.attempts.some((attempt) => attempt.fence >= fence && attempt.outcome === 'landed')) {
+    if (task.attempts.some((attempt) => attempt.fence >= fence && attempt.outcome === READY)) {
       return 'learn';
     }
-    return task.state === 'failed' || task.state === 'landed' ? 'drop' : 'wait';
+    return task.state === 'failed' || task.state === READY ? 'drop' : 'wait';
   }
   const [proposingAttempt, ...later] = task.attempts
     .filter((attempt) => attempt.fence >= fence)
@@ -105,7 +106,7 @@ export function pendingMemoryAction(
     ({ role, isEarly, slot }) => role === undefined && !isEarly && slot === proposingAttempt.slot,
   );
   const last = [proposingAttempt, ...sequels].find((attempt) => !isContinued(attempt));
-  if (last?.outcome === 'landed') return 'learn';
+  if (last?.outcome === READY) return 'learn';
   if (last !== undefined && isContender(last)) return 'wait';
   return task.state !== 'failed' &&
     ['running', 'candidate', 'held', 'asked'].includes(last?.outcome ?? 'running')

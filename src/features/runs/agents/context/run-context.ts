@@ -5,7 +5,7 @@
 import type { work } from '../../contracts/index.ts';
 import { resolveContextSettings, parseModelArgv } from '../io/model/model-config.ts';
 import { direct } from '../../../../runtime/embedded/index.ts';
-import { landedTaskResult } from '../../core/index.ts';
+import { readyTaskResult } from '../../core/index.ts';
 import type { RunView } from '../../types.ts';
 import { repositoryOverview } from './briefing.ts';
 import { GitObjects } from './git-objects.ts';
@@ -16,13 +16,13 @@ export { decisionLines, resultLines } from '../io/results-text.ts';
  * Returns the results of all landed tasks. If `task` is given, returns only the results of that
  * task's dependencies, followed by its own result.
  */
-export function landedResults({ tasks }: RunView, task?: work.TaskSpec): work.TaskResult[] {
+export function readyResults({ tasks }: RunView, task?: work.TaskSpec): work.TaskResult[] {
   const byId = new Map(tasks.map((each) => [each.spec.id, each]));
   const chosen =
     task === undefined ? tasks : [...task.needs, task.id].flatMap((id) => byId.get(id) ?? []);
   return [
     ...(task?.inherited?.results ?? []),
-    ...chosen.flatMap((each) => landedTaskResult(each) ?? []),
+    ...chosen.flatMap((each) => readyTaskResult(each) ?? []),
   ];
 }
 

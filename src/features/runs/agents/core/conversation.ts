@@ -7,6 +7,7 @@
  * files, or a `merge`, which asks the agent to merge another commit.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { TASKS_MAX } from '../../tasks/core/found-tasks.ts';
 import { textWithImages } from '../../verdict/core/task-content.ts';
 import { mergeText } from '../../delivery/core/merges.ts';
@@ -67,7 +68,7 @@ export function replyRejectionReason(
   if (attempts.length >= ATTEMPTS_MAX || messages.length >= MESSAGES_MAX) {
     return `${name} has reached the limit of ${ATTEMPTS_MAX} attempts or ${MESSAGES_MAX} messages`;
   }
-  if ((state === 'landed' || state === 'landing') && taskCount >= TASKS_MAX) {
+  if ((state === READY || state === 'landing') && taskCount >= TASKS_MAX) {
     return `run ${run} has ${TASKS_MAX} tasks, the limit for one run`;
   }
   if (merge !== undefined && (task.merges?.length ?? 0) >= MERGES_MAX) {

@@ -172,9 +172,9 @@ export interface RunRecord {
 }
 
 /**
- * The normal path is `waiting` (for dependencies), `ready`, `preparing` (the workspace), `working`,
- * `taking` (the diff), `vetting` (quick checks), `queued` (composing and checking), `landing` and
- * `landed`. The other states are:
+ * The normal path is `waiting` (for dependencies), `ready` (to start), `preparing` (the workspace),
+ * `working`, `taking` (the diff), `vetting` (quick checks), `queued` (composing and checking),
+ * `landing` and `landed` (on the run's branch, which the manual calls ready). The other states are:
  * - `held`: its change needs review.
  * - `needs-input`: its agent waits for a reply.
  * - `open`: abandoned until the run is resumed.

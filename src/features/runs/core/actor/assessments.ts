@@ -10,7 +10,7 @@ import { failureText } from '../../verdict/core/failure-text.ts';
 import { assessedLabel, withMissingReproduction } from '../../verdict/core/completion.ts';
 import { allowedKinds, boundedReasons } from '../../verdict/core/review.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
-import type { ReadyTask, UnqueuedTask } from '../task-states.ts';
+import type { RunnableTask, UnqueuedTask } from '../task-states.ts';
 import { toAssessing } from '../task-transitions.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
@@ -36,7 +36,7 @@ export class Assessments {
    * Assesses the best change again, after the reproduction was revised. What the earlier version
    * said of any change is void.
    */
-  repeat(revised: ReadyTask): void {
+  repeat(revised: RunnableTask): void {
     const best = bestContender(revised)!;
     const task = withChosen(revised, best);
     const { measured: _outdated, ...assessment } = best.assessment;

@@ -16,6 +16,7 @@
  *   attempts. Neither is a failure of the agent.
  */
 import type { work } from '../../contracts/index.ts';
+import { RUNNABLE } from '../../contracts/stored-names.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import {
@@ -51,13 +52,13 @@ import type {
   BusyTask,
   DispatchedTask,
   PreparingTask,
-  ReadyTask,
+  RunnableTask,
   TakingTask,
   UnqueuedTask,
   VettingTask,
   WithWorkspace,
 } from '../task-states.ts';
-import { toPreparing, toReady, toTaking, toVetting, toWorking } from '../task-transitions.ts';
+import { toPreparing, toRunnable, toTaking, toVetting, toWorking } from '../task-transitions.ts';
 import { asViolations, boundedReasons, isAllowed } from '../../verdict/core/review.ts';
 import {
   closedFindingCount,
@@ -133,7 +134,7 @@ export class Attempts {
    * earlier attempt whose diff a retry continues from.
    */
   start(
-    task: ReadyTask,
+    task: RunnableTask,
     { agent, tier, again, why, role, round: candidates }: Route,
     budget: number | null,
   ): void {
@@ -215,7 +216,7 @@ export class Attempts {
    * recorded and returned: it is the agent whose session the task keeps for later attempts.
    */
   startMerge(
-    task: ReadyTask,
+    task: RunnableTask,
     { commit, pick, combines = 'all' }: work.TaskMerge,
     agent: string,
   ): string {
@@ -277,7 +278,9 @@ export class Attempts {
     if (conflictsTotal === 0 && pickedFrom === undefined) {
       if (!hasPendingInput(task)) return this.#state.enqueue(next, attempt);
       return this.#state.putTask(
-        toReady(withAttempt(next, { ...attempt, outcome: 'continued', endedAt }), { detail: '' }),
+        toRunnable(withAttempt(next, { ...attempt, outcome: 'continued', endedAt }), {
+          detail: '',
+        }),
       );
     }
 
@@ -286,7 +289,7 @@ export class Attempts {
     const detail = conflictsTotal === 0 ? '' : truncate(describeConflict(conflict), DETAIL_MAX, '');
     const conflicted =
       pickedFrom === undefined ? ended : this.#conflicts.withPickedChange(ended, start, pickedFrom);
-    this.#state.putTask(toReady(conflicted, { detail }));
+    this.#state.putTask(toRunnable(conflicted, { detail }));
   }
 
   onWorkspace(task: PreparingTask, outcome: ActivityOutcome<work.WorkspaceResult>): void {
@@ -410,9 +413,11 @@ export class Attempts {
    * Starts the activity that collects and screens the diff in the agent's workspace. Vetting
    * follows, and needs the baseline.
    */
-  take(task: WithWorkspace<ReadyTask | BusyTask>): void {
+  take(task: WithWorkspace<RunnableTask | BusyTask>): void {
     if (this.#state.active.baseline === null && lastAttempt(task).resumable !== true) {
-      return this.#state.putTask(toReady(task, { awaitsBaseline: true, detail: AWAITS_BASELINE }));
+      return this.#state.putTask(
+        toRunnable(task, { awaitsBaseline: true, detail: AWAITS_BASELINE }),
+      );
     }
 
     const { awaitsBaseline, ...rest } = task;
@@ -429,7 +434,7 @@ export class Attempts {
     const { baseline, cancelling } = this.#state.active;
     if (baseline === null || cancelling) return;
     for (const task of this.#state.tasks.values()) {
-      const isWaiting = task.state === 'ready' && task.awaitsBaseline === true;
+      const isWaiting = task.state === RUNNABLE && task.awaitsBaseline === true;
       if (isWaiting && hasEditsInWorkspace(task) && this.#state.isInSession(task)) this.take(task);
     }
   }
@@ -443,7 +448,7 @@ export class Attempts {
     if (outcome.status !== 'done') {
       // The run is being cancelled. The agent's work is paid for and still in its workspace, so
       // keep it to be collected later.
-      if (this.#state.active.cancelling) return this.#state.putTask(toReady(task));
+      if (this.#state.active.cancelling) return this.#state.putTask(toRunnable(task));
 
       const errors = task.errors + 1;
       const shouldRetry =
@@ -638,7 +643,9 @@ export class Attempts {
       ? interruptions < INTERRUPTIONS_MAX
       : outcome.status === 'failed' && outcome.retryable;
     if (!shouldRetry || errors >= ERRORS_MAX) return this.#abandon(task, outcome);
-    this.#state.putTask(toReady(task, { detail: describeOutcome(outcome), errors, interruptions }));
+    this.#state.putTask(
+      toRunnable(task, { detail: describeOutcome(outcome), errors, interruptions }),
+    );
   }
 
   /**
@@ -661,7 +668,7 @@ export class Attempts {
     };
     if (resumable) return this.take(next);
     this.#retries.discardWorkspace(next);
-    this.#state.putTask(toReady(next, { workspace: null }));
+    this.#state.putTask(toRunnable(next, { workspace: null }));
   }
 
   /**
@@ -674,7 +681,7 @@ export class Attempts {
     const next = withAttempt(task, { ...lastAttempt(task), ...edits, resumable: usable });
     this.#retries.discardWorkspace(next);
     this.#state.putTask(
-      toReady(next, { errors: 0, workspace: null, session: usable ? task.session : null }),
+      toRunnable(next, { errors: 0, workspace: null, session: usable ? task.session : null }),
     );
   }
 
@@ -763,7 +770,7 @@ export class Attempts {
     }
 
     this.#state.putTask(
-      toReady(next, { detail: description, errors, interruptions, workspace: null }),
+      toRunnable(next, { detail: description, errors, interruptions, workspace: null }),
     );
   }
 }

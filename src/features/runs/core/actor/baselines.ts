@@ -7,6 +7,7 @@
  * agents start beside it.
  */
 import type { work } from '../../contracts/index.ts';
+import { RUNNABLE } from '../../contracts/stored-names.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { tasksForFailingChecks } from '../../tasks/core/found-tasks.ts';
 import { describeOutcome } from '../outcomes.ts';
@@ -88,7 +89,7 @@ export class Baselines {
     this.#store(baseline);
     for (const id of gatedTasks(this.#state.active, this.#state.tasks.values())) {
       const task = this.#state.task(id);
-      if (task.state === 'ready' && task.attempts.length === 0) {
+      if (task.state === RUNNABLE && task.attempts.length === 0) {
         this.#state.putTask(toIdle(task, 'waiting'));
       }
     }

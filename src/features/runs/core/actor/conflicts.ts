@@ -3,11 +3,12 @@
  * start again.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import { canResolve, describeConflict, newConflict } from '../../delivery/core/conflicts.ts';
 import { combinedFiles, lastAttempt, queuedAttempt, withAttempt } from '../records.ts';
 import type { PreparingTask, QueuedTask, TakingTask } from '../task-states.ts';
-import { toReady } from '../task-transitions.ts';
+import { toRunnable } from '../task-transitions.ts';
 import { DETAIL_MAX, FAILURE_MAX, FILES_IN_RECORD } from './bounds.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
@@ -75,7 +76,7 @@ export class Conflicts {
         merge: rejection === undefined ? merge : { ...merge, combines: 'prose' as const },
       };
       return attempt.editedBy === undefined
-        ? this.#state.putTask(toReady(again))
+        ? this.#state.putTask(toRunnable(again))
         : this.#retries.giveUp(again, 'open', detail);
     }
 
@@ -92,7 +93,7 @@ export class Conflicts {
     }
     // An agent costs money, so it works on a person's own edits only on request.
     if (attempt.editedBy !== undefined) return this.#retries.giveUp(conflicted, 'open', detail);
-    this.#state.putTask(toReady(withoutContenders(conflicted)));
+    this.#state.putTask(toRunnable(withoutContenders(conflicted)));
   }
 
   /**
@@ -109,7 +110,7 @@ export class Conflicts {
     };
     const detail = truncate(violations[0]!.detail, DETAIL_MAX, '');
     this.#retries.discardWorkspace(task);
-    this.#state.putTask(toReady(withAttempt(task, attempt), { detail, workspace: null }));
+    this.#state.putTask(toRunnable(withAttempt(task, attempt), { detail, workspace: null }));
 
     const body = {
       run: this.#state.active.spec.run,
@@ -128,7 +129,7 @@ export class Conflicts {
    */
   withPickedChange(task: PreparingTask, change: string, base: string): PreparingTask {
     const picked = [...this.#state.tasks.values()].find(({ commit }) => commit === change);
-    const { approval } = picked?.attempts.find(({ outcome }) => outcome === 'landed') ?? {};
+    const { approval } = picked?.attempts.find(({ outcome }) => outcome === READY) ?? {};
     const { baseline: _ofTarget, ...tried } = lastAttempt(task);
     const attempt = { ...tried, base, change, ...(approval && { approval }) };
     const conflict = newConflict(this.#state.tasks, task, attempt, [], task.merge?.rejection ?? '');
@@ -163,7 +164,7 @@ export class Conflicts {
 
     this.#retries.discardWorkspace(task);
     this.#state.putTask(
-      toReady(withAttempt(task, attempt), {
+      toRunnable(withAttempt(task, attempt), {
         detail: truncate(
           `its command did not resolve the ${describeConflict(found)}, so it starts again`,
           DETAIL_MAX,

@@ -8,6 +8,7 @@
  * where the reproduction's author could read them.
  */
 import type { work } from '../../contracts/index.ts';
+import { RUNNABLE } from '../../contracts/stored-names.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { hasStartedChange, replyCount, roundWith } from '../../agents/core/turns.ts';
 import type { Route } from '../../plan/core/routing/routes.ts';
@@ -156,7 +157,7 @@ export class EarlyAttempts {
       this.#state.active.spec.evidence?.reproduce !== undefined && task.reproduction === undefined;
     const continuesCandidate = role === undefined && resumable === true;
     return (
-      task.state === 'ready' && !hasEditsInWorkspace(task) && !isReproducing && !continuesCandidate
+      task.state === RUNNABLE && !hasEditsInWorkspace(task) && !isReproducing && !continuesCandidate
     );
   }
 
@@ -173,7 +174,7 @@ export class EarlyAttempts {
       errors: 0,
     };
 
-    if (next.state === 'ready' && !run.cancelling) this.#attempts.take(next);
+    if (next.state === RUNNABLE && !run.cancelling) this.#attempts.take(next);
     else this.#state.putTask(next);
   }
 

@@ -17,6 +17,7 @@
  * "Regeneration" is the run's optional command that rewrites derived files while a change is
  * composed. The run's `reason` `landing-refused` means that nothing more can land in this session.
  */
+import { READY } from '../../contracts/stored-names.ts';
 import type { work } from '../../contracts/index.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
@@ -70,7 +71,7 @@ import {
   withAttempt,
 } from '../records.ts';
 import type { QueuedTask } from '../task-states.ts';
-import { toAwaitingReviewer, toLanded, toStage } from '../task-transitions.ts';
+import { toAwaitingReviewer, toReady, toStage } from '../task-transitions.ts';
 import {
   allowedKinds,
   asViolations,
@@ -317,7 +318,7 @@ export class Landing {
     const { value } = outcome;
     const landed = value.ok ? batch : batch.slice(0, value.landed);
     if (value.ok || landed.length > 0) {
-      this.#recordBatchLanded(
+      this.#recordBatchReady(
         withChanges(landed, value.changes),
         value.commits ?? landed.map(({ landing }) => landing.commit),
       );
@@ -440,7 +441,7 @@ export class Landing {
 
     const landable = lastLandable(run, this.#state.queued());
     if (landable !== null && isPick(landable)) {
-      this.#recordLanded(landable, entry.commit, landable);
+      this.#recordReady(landable, entry.commit, landable);
       return this.#decideHead();
     }
     if (landable !== null) {
@@ -633,12 +634,12 @@ export class Landing {
    * the commits now on the branch. They are copies of the checked commits with final messages, so
    * their ids differ. The `onto` of the next queued change is therefore updated to the new tip.
    */
-  #recordBatchLanded(batch: readonly QueuedTask[], commits: readonly string[]): void {
+  #recordBatchReady(batch: readonly QueuedTask[], commits: readonly string[]): void {
     const last = batch.at(-1)!;
     const { commit: checkedCommit, tree, found } = last.landing;
     const tip = commits[batch.length - 1]!;
     for (const [at, one] of batch.entries()) {
-      this.#recordLanded(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
+      this.#recordReady(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
     }
 
     const run = this.#state.active;
@@ -661,7 +662,7 @@ export class Landing {
     }
   }
 
-  #recordLanded(
+  #recordReady(
     task: QueuedTask,
     commit: string,
     { verdicts, checkedAs }: Pick<work.TaskRecord, 'verdicts' | 'checkedAs'>,
@@ -671,7 +672,7 @@ export class Landing {
     this.#state.dequeue(task.spec.id);
     const attempt = {
       ...queuedAttempt(task),
-      outcome: 'landed' as const,
+      outcome: READY,
       endedAt: this.#state.now,
     };
 
@@ -695,7 +696,7 @@ export class Landing {
     );
 
     this.#state.putTask({
-      ...toLanded(task, commit),
+      ...toReady(task, commit),
       attempts,
       verdicts,
       checkedAs: checkedAs ?? null,

@@ -10,6 +10,7 @@
  * original task. So does each merge request.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY, RUNNABLE } from '../../contracts/stored-names.ts';
 import {
   currentTask,
   hasReply,
@@ -29,7 +30,7 @@ import {
   lastAttempt,
   withAttempt,
 } from '../records.ts';
-import type { LandedTask, Task } from '../task-states.ts';
+import type { ReadyTask, Task } from '../task-states.ts';
 import { toIdle } from '../task-transitions.ts';
 import type { Landing } from './landing.ts';
 import type { RunState } from './run-state.ts';
@@ -92,7 +93,7 @@ export class Replies {
     for (const task of this.#state.tasks.values()) {
       if (task.cancelledBy !== undefined) continue;
 
-      if (task.state === 'landed') {
+      if (task.state === READY) {
         if (task.hasNewReply === true) this.#followUp(task);
         else if (task.merges?.[0] !== undefined) this.#followUp(task, task.merges[0]);
       } else if (task.hasNewReply === true) {
@@ -218,7 +219,7 @@ export class Replies {
    * `merge` if one is given, and otherwise handles the pending reply. It inherits the remaining
    * merge requests.
    */
-  #followUp({ merges = [], ...task }: LandedTask, merge?: work.MergeRequest): void {
+  #followUp({ merges = [], ...task }: ReadyTask, merge?: work.MergeRequest): void {
     const {
       spec,
       follows = spec.id,
@@ -286,5 +287,5 @@ export class Replies {
  * found before a reply is handled.
  */
 function hasPaidTurns(task: work.TaskRecord): boolean {
-  return task.state === 'ready' && task.edit == null && earlyAttempts(task).length > 0;
+  return task.state === RUNNABLE && task.edit == null && earlyAttempts(task).length > 0;
 }

@@ -17,7 +17,7 @@ import { mayRetryReproduction } from '../../agents/core/turns.ts';
 import { vetPayload } from '../payloads.ts';
 import { lastAttempt, onlyEmpty, withAttempt } from '../records.ts';
 import type { BaseTask, TakingTask, VettingTask } from '../task-states.ts';
-import { toReady, toVetting } from '../task-transitions.ts';
+import { toRunnable, toVetting } from '../task-transitions.ts';
 import type { Assessments } from './assessments.ts';
 import { DETAIL_MAX, FAILURE_MAX, FILES_IN_RECORD, VIOLATIONS_MAX } from './bounds.ts';
 import type { Retries } from './retries.ts';
@@ -113,7 +113,7 @@ export class Reproductions {
       return this.#finish(next, outcome, { author: attempt.agent, missing });
     }
     this.#retries.discardWorkspace(next);
-    this.#state.putTask(toReady(next, { detail: missing, errors: 0, workspace: null }));
+    this.#state.putTask(toRunnable(next, { detail: missing, errors: 0, workspace: null }));
   }
 
   /** Drops the agent's session too, since an attempt that continued it would know the tests. */
@@ -134,7 +134,7 @@ export class Reproductions {
         : result;
 
     this.#retries.discardWorkspace(next, { endsReproduction: true });
-    const finished = toReady(next, {
+    const finished = toRunnable(next, {
       ...(!keepsOriginal && { reproduction }),
       ...(amendmentCount(task) > 0 && { repliesReproduced: amendmentCount(task) }),
       detail: '',

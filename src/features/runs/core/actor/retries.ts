@@ -25,7 +25,7 @@ import type {
   UnqueuedTask,
   VettingTask,
 } from '../task-states.ts';
-import { toIdle, toReady } from '../task-transitions.ts';
+import { toIdle, toRunnable } from '../task-transitions.ts';
 import {
   bestCandidate,
   maxRivalFailures,
@@ -138,11 +138,11 @@ export class Retries {
     if (task.escalated === true || findObjected(task) !== undefined) {
       return this.fallBackOrGiveUp(task, 'open', task.detail);
     }
-    if (task.failures < spec.limits.attemptsMax) return this.#state.putTask(toReady(task));
+    if (task.failures < spec.limits.attemptsMax) return this.#state.putTask(toRunnable(task));
     if (seniorFor(spec, task.spec) === undefined) {
       return this.fallBackOrGiveUp(task, 'open', task.detail);
     }
-    this.#state.putTask(toReady(task, { escalated: true }));
+    this.#state.putTask(toRunnable(task, { escalated: true }));
   }
 
   /**
@@ -221,7 +221,7 @@ export class Retries {
   endTurn(task: UnqueuedTask): void {
     const round = currentRound(this.#state.active.spec.agents, task);
     const next = { ...task, workspace: null, round: { ...round, left: round.left.slice(1) } };
-    if (next.round.left.length > 0) return this.#state.putTask(toReady(next));
+    if (next.round.left.length > 0) return this.#state.putTask(toRunnable(next));
     if (!isTryingCandidates(task)) return this.chooseNext(next);
 
     const closed = this.#selection.closeRound(next);
@@ -242,7 +242,7 @@ export class Retries {
     const left = rivalsToRetry(agents, task, limits.attemptsMax);
     const { since } = currentRound(agents, task);
     if (left.length > 0) {
-      return this.#state.putTask(toReady(task, { round: { base: null, left, since } }));
+      return this.#state.putTask(toRunnable(task, { round: { base: null, left, since } }));
     }
 
     const hadAnyChange = task.attempts.some(

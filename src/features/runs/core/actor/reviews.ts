@@ -17,8 +17,8 @@ import {
 } from '../outcomes.ts';
 import { reviewerPayload } from '../payloads.ts';
 import { isActive, isReviewing, lastAttempt, queuedAttempt, withAttempt } from '../records.ts';
-import type { QueuedTask, ReadyTask, ReviewingTask, UnqueuedTask } from '../task-states.ts';
-import { toHeld, toReady, toReviewing } from '../task-transitions.ts';
+import type { QueuedTask, RunnableTask, ReviewingTask, UnqueuedTask } from '../task-states.ts';
+import { toHeld, toRunnable, toReviewing } from '../task-transitions.ts';
 import {
   allowedKinds,
   extendApproval,
@@ -41,7 +41,7 @@ export class Reviews {
     this.#metering = metering;
   }
 
-  startReviewer(task: ReadyTask, reviewer: work.AgentSpec, budget: number | null): void {
+  startReviewer(task: RunnableTask, reviewer: work.AgentSpec, budget: number | null): void {
     const payload = reviewerPayload(this.#state.active, task, this.#state.tasks, reviewer);
     const next = { ...toReviewing(task, reviewer.name, budget), step: task.step + 1 };
     this.#state.putTask(next);
@@ -70,7 +70,7 @@ export class Reviews {
    * The task is `ready` if a halt kept the reviewer from starting.
    */
   onReviewer(
-    reviewed: ReviewingTask | ReadyTask,
+    reviewed: ReviewingTask | RunnableTask,
     outcome: ActivityOutcome<work.ReviewerResult>,
   ): void {
     const reviewer = this.#state.active.spec.reviewer!;
@@ -85,7 +85,7 @@ export class Reviews {
       outcome.status === 'done' ? agentSpending(outcome.value) : interrupted,
     );
 
-    const requeued = { ...toReady(task, { reviewer: { budget: null } }), metered: null };
+    const requeued = { ...toRunnable(task, { reviewer: { budget: null } }), metered: null };
     if (outcome.status === 'done') {
       const { provider, over, exposedServer } = outcome.value;
       if (exposedServer !== undefined) {
@@ -194,7 +194,11 @@ export class Reviews {
     const detail = truncate(objectionReasons(reviewWithTests, trial)[0]!.detail, DETAIL_MAX, '');
     const next = { ...withAttempt(withoutContenders(task), attempt), landing: null };
     this.#state.putTask(
-      toReady(next, { detail, failures: task.failures + 1, objectedAtReply: amendmentCount(task) }),
+      toRunnable(next, {
+        detail,
+        failures: task.failures + 1,
+        objectedAtReply: amendmentCount(task),
+      }),
     );
     const body = {
       run: run.spec.run,
@@ -304,7 +308,7 @@ export class Reviews {
     // Reset the count to one failure, so that the same agent continues from its diff even if the
     // task had used up its attempts.
     this.#state.putTask(
-      toReady(rejected, {
+      toRunnable(rejected, {
         failures: 1,
         detail: truncate(`rejected in review: ${comment}`, DETAIL_MAX, ''),
       }),

@@ -11,6 +11,7 @@
  * whose `reviewer` is set needs the reviewer agent next instead of a new attempt.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY, RUNNABLE } from '../../contracts/stored-names.ts';
 import {
   allot,
   type Allotment,
@@ -36,8 +37,8 @@ import {
   isReviewing,
   lastAttempt,
 } from '../records.ts';
-import type { ReadyTask, Task } from '../task-states.ts';
-import { toIdle, toReady } from '../task-transitions.ts';
+import type { RunnableTask, Task } from '../task-states.ts';
+import { toIdle, toRunnable } from '../task-transitions.ts';
 import { chooseNextAttempt } from '../../agents/core/rivals.ts';
 import { earlyTurnCount, evidenceTurn, nextCandidateAgent } from '../../agents/core/turns.ts';
 import { nextPurpose } from '../../plan/core/next-attempt.ts';
@@ -100,13 +101,13 @@ export class Scheduler {
    * Updates the states of waiting tasks from their dependencies, and starts as many ready tasks as
    * the limits allow.
    */
-  startReady(): void {
+  startRunnable(): void {
     const run = this.#state.active;
     // While a check is unusable (gives no result to compare), the `gated` tasks must not start,
     // because their changes could not be verified.
     const gated = gatedTasks(run, this.#state.tasks.values());
     for (const task of this.#state.tasks.values()) {
-      if (task.state !== 'waiting' && task.state !== 'ready') continue;
+      if (task.state !== 'waiting' && task.state !== RUNNABLE) continue;
       if (chooseNextAttempt(this.#state.agentsFor(task), task) === null) {
         this.#retries.giveUp(task, 'open', 'no agent is configured for it');
         continue;
@@ -119,7 +120,7 @@ export class Scheduler {
         );
         continue;
       }
-      if (task.state === 'ready') continue;
+      if (task.state === RUNNABLE) continue;
 
       const needs = task.spec.needs.map((id) => this.#state.task(id));
       const failedDependency = needs.find(
@@ -133,8 +134,8 @@ export class Scheduler {
             `needs ${failedDependency.spec.id}, which is ${describeTaskState(failedDependency)}`,
           ),
         );
-      } else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed')) {
-        this.#state.putTask(toReady(task));
+      } else if (!gated.has(task.spec.id) && needs.every((need) => need.state === READY)) {
+        this.#state.putTask(toRunnable(task));
       }
     }
 
@@ -184,7 +185,7 @@ export class Scheduler {
     for (const id of ids) {
       const task = this.#state.task(id);
       if (dispatch.free <= 0 || this.#state.active.phase !== 'working') return;
-      if (task.state !== 'ready' || !this.#state.isInSession(task)) continue;
+      if (task.state !== RUNNABLE || !this.#state.isInSession(task)) continue;
       const conflict = conflicted.get(id)?.conflict;
       if (conflict !== undefined && this.#waitsForFiles({ ...task, conflict }, waiting)) continue;
 
@@ -216,7 +217,7 @@ export class Scheduler {
   }
 
   /** Whether another task has or gets its files first. If so, it joins `waiting`. */
-  #waitsForFiles(task: ReadyTask & ConflictedTask, waiting: ConflictedTask[]): boolean {
+  #waitsForFiles(task: RunnableTask & ConflictedTask, waiting: ConflictedTask[]): boolean {
     const blocker = findBlocker(this.#state.tasks, task, waiting);
     if (blocker === undefined) return false;
 
@@ -257,7 +258,7 @@ export class Scheduler {
     return route.agent;
   }
 
-  #startReviewer(task: ReadyTask, dispatch: DispatchState): string | null {
+  #startReviewer(task: RunnableTask, dispatch: DispatchState): string | null {
     const reviewer = this.#state.active.spec.reviewer!;
     const admission = this.#admit(reviewer.name, task, dispatch);
     if (admission.kind === 'stop') this.#stopping.stop(admission.reason, admission.detail, false);
@@ -272,7 +273,7 @@ export class Scheduler {
    * Returns the agent, or null if none started.
    */
   #startAttempt(
-    task: ReadyTask,
+    task: RunnableTask,
     dispatch: DispatchState,
     getEstimates: () => Estimates,
   ): string | null {
@@ -330,7 +331,7 @@ export class Scheduler {
     return null;
   }
 
-  #start(task: ReadyTask, route: Route, budget: number | null): string {
+  #start(task: RunnableTask, route: Route, budget: number | null): string {
     this.#auditRoute(task, route);
     this.#attempts.start(task, route, budget);
     return route.agent;

@@ -20,7 +20,7 @@ import {
 } from '../../verdict/core/shortfalls.ts';
 import { type Contender, isContender, lastAttempt, withAttempt } from '../records.ts';
 import type { BaseTask, UnqueuedTask } from '../task-states.ts';
-import { toAwaitingReviewer, toReady } from '../task-transitions.ts';
+import { toAwaitingReviewer, toRunnable } from '../task-transitions.ts';
 import { DETAIL_MAX, FAILURE_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 
@@ -55,7 +55,7 @@ export class Selection {
     const task = withChosen(unchosen, best);
     if (revision === undefined && needsRevision(task, best)) {
       this.#state.putTask(
-        toReady(task, {
+        toRunnable(task, {
           revision: 'writing',
           detail: 'its reproduction is revised after the reply',
         }),
@@ -69,7 +69,7 @@ export class Selection {
       this.#sendBack(task, best, feedback);
     } else if (correcting !== null) {
       this.#state.putTask(
-        toReady(task, { correcting, detail: 'its reproduction goes back to the author' }),
+        toRunnable(task, { correcting, detail: 'its reproduction goes back to the author' }),
       );
     } else {
       this.submit(
@@ -179,7 +179,7 @@ export class Selection {
       failure: truncate(feedback, FAILURE_MAX, ''),
     };
     this.#state.putTask(
-      toReady(withAttempt(task, attempt), {
+      toRunnable(withAttempt(task, attempt), {
         detail: truncate(`${kind}: ${detail}`, DETAIL_MAX, ''),
         failures: task.failures + 1,
       }),

@@ -4,6 +4,7 @@
  * and its workspace removed.
  */
 import { work } from '../../contracts/index.ts';
+import { RUNNABLE } from '../../contracts/stored-names.ts';
 import { DISMISSED } from '../../../../core/structures/plain-names.ts';
 import { hasEditsInWorkspace, isActive, isBusy, lastAttempt, withAttempt } from '../records.ts';
 import type { Task } from '../task-states.ts';
@@ -125,7 +126,7 @@ export class TaskControl {
 
   #endIfDismissed(task: Task): void {
     if (task.isDismissed !== true || !CONTINUING.has(task.state)) return;
-    if (task.state !== 'ready' || !hasEditsInWorkspace(task)) {
+    if (task.state !== RUNNABLE || !hasEditsInWorkspace(task)) {
       return this.#end(task, 'open', DISMISSED);
     }
     // A halt would refuse the collection, so the edits stay in the workspace for the next session.

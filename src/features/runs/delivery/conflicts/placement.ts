@@ -4,6 +4,7 @@
  * resolve.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { accountedHunks, describeAccounted } from '../../contracts/accounted-hunks.ts';
 import { readCommit, writeTemporaryCommit } from '../../workspace/io/repository/commits.ts';
 import { git } from '../../workspace/io/repository/git.ts';
@@ -148,7 +149,7 @@ export class Placement {
     request: Request,
   ): Promise<{ written?: Version; unresolved?: Version }> {
     const { io } = this.#site;
-    const at = task.attempts.findIndex(({ outcome }) => outcome === 'landed');
+    const at = task.attempts.findIndex(({ outcome }) => outcome === READY);
     const landed = task.attempts[at];
     const written = landed && (await this.#storedChange(landed));
     if (landed === undefined || written === undefined) return {};

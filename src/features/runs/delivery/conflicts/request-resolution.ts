@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../contracts/index.ts';
+import { READY, RUNNABLE } from '../../contracts/stored-names.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import { nextStep } from '../../../../platform/next-step.ts';
@@ -57,11 +58,11 @@ export function createConflictResolver(
       before.view.tasks.find(
         (one) => one.merge !== undefined && (one === current || !isPick(one)) && needsPerson(one),
       ) ??
-      (current?.state !== 'landed' && current?.merge === undefined ? current : undefined) ??
+      (current?.state !== READY && current?.merge === undefined ? current : undefined) ??
       // If the run is not live, resuming it would also continue its unfinished tasks, and spend
       // money on them.
       before.view.tasks.find(
-        (one) => !before.live && one.merge === undefined && (one.state === 'ready' || isBusy(one)),
+        (one) => !before.live && one.merge === undefined && (one.state === RUNNABLE || isBusy(one)),
       );
     if (blockingTask !== undefined) throw unfinishedTaskError(before.view.run, blockingTask);
     const { resumed } = unwrap(
@@ -81,13 +82,10 @@ export function createConflictResolver(
     for (;;) {
       const { view, live } = unwrap(await site.read());
       const merging = view.tasks.findLast(mergesCommit);
-      if (
-        merging === undefined ||
-        (merging.state === 'landed' && merging.merge?.commit === commit)
-      ) {
+      if (merging === undefined || (merging.state === READY && merging.merge?.commit === commit)) {
         return view;
       }
-      if (!live || needsPerson(merging) || (isOver(merging.state) && merging.state !== 'landed')) {
+      if (!live || needsPerson(merging) || (isOver(merging.state) && merging.state !== READY)) {
         throw unfinishedTaskError(view.run, merging);
       }
       await sleep(POLL_MS);
@@ -113,7 +111,7 @@ async function requestPick(
   const current = findTask(before.view, task);
   const isReplaceable = current.state === 'open' && current.merge !== undefined;
   const isUnderWay = before.live && hasMerge(current, id);
-  if (current.state !== 'landed' && !isReplaceable && !isUnderWay) {
+  if (current.state !== READY && !isReplaceable && !isUnderWay) {
     throw unfinishedTaskError(before.view.run, current);
   }
 
@@ -134,7 +132,7 @@ async function requestPick(
     site,
     (tasks) => tasks.findLast((candidate) => hasMerge(candidate, id)) ?? current,
   );
-  if (settled.state !== 'landed') throw unfinishedTaskError(view.run, settled);
+  if (settled.state !== READY) throw unfinishedTaskError(view.run, settled);
   return view;
 }
 

@@ -3,6 +3,7 @@
  * the landing queue.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import {
   committedReproduction,
   hasOlderReproduction,
@@ -75,7 +76,7 @@ export function aloneField(
   const { base, change, regeneration } = task.landing;
   const { baseline = run.baseline!.blob, startedAt } = queuedAttempt(task);
   const isInBase = ({ outcome, endedAt }: work.AttemptRecord): boolean =>
-    outcome === 'landed' && endedAt! <= startedAt;
+    outcome === READY && endedAt! <= startedAt;
   const guards = guardChecks([...tasks.values()].filter(({ attempts }) => attempts.some(isInBase)));
   const compose = {
     ...composePayload(run, task, base, startedAt),
@@ -111,7 +112,7 @@ export function testsToLand(
   if ((reproduction ?? reviewerTests) === undefined) return supersedesField(task);
 
   const guards = guardChecks(
-    [...tasks.values()].filter(({ state, landing }) => state === 'landed' || landing !== null),
+    [...tasks.values()].filter(({ state, landing }) => state === READY || landing !== null),
   );
   const { checks, hold = [] } = run.spec;
   const screening = { checks, commands: guards.map(({ command }) => command), claims: [], hold };

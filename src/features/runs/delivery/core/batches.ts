@@ -10,6 +10,7 @@
  *                  check d: fails                      d is rejected with this output; e and f are rebuilt without it
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 
 /**
  * The minimum probability that a whole batch passes. Below it, finding the bad change costs as many
@@ -74,8 +75,7 @@ export function rejectionRiskEstimator(
       // Count only changes that passed the quick checks (`vet`) and were rejected later. A change
       // that screening or a goal's judge rejected never entered the queue.
       const refused = outcome === 'refused' && vet !== null && vet.violations.length === 0;
-      const landed =
-        outcome === 'landed' || (landing?.stage === 'landing' && landing.fence === fence);
+      const landed = outcome === READY || (landing?.stage === 'landing' && landing.fence === fence);
       if (!landed && !refused) continue;
       const own = byAgent.get(agent) ?? { decided: 0, refused: 0 };
       byAgent.set(agent, own);

@@ -9,6 +9,7 @@
  * check reported besides violations. A task's `mends` names a failing check that it must improve.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { BatchEntry } from './batches.ts';
 import { supersedesField } from '../../agents/core/revisions.ts';
@@ -212,7 +213,7 @@ export function checkPayload(
     : {};
 
   const earlier = [
-    ...tasks.filter(({ state }) => state === 'landed'),
+    ...tasks.filter(({ state }) => state === READY),
     ...queue.slice(0, queue.indexOf(task)),
   ];
   // The check uses claims only to exempt claimed files from review. A task that a person added to a

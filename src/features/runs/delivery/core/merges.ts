@@ -8,6 +8,7 @@
  * run's branch as it is.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 
 /**
@@ -80,7 +81,7 @@ export function pickClaims(
   { spec, follows }: work.TaskRecord,
 ): string[] {
   const rounds = tasks.filter(
-    (task) => (task.follows ?? task.spec.id) === follows && task.state === 'landed',
+    (task) => (task.follows ?? task.spec.id) === follows && task.state === READY,
   );
   // As a set of one character, the path is matched but not named. A named file would be exempt from
   // review.
@@ -96,7 +97,7 @@ export function pickClaims(
  */
 export function mergeClaims(tasks: readonly work.TaskRecord[]): string[] {
   const own = tasks
-    .filter(({ state, merge }) => state === 'landed' && merge === undefined)
+    .filter(({ state, merge }) => state === READY && merge === undefined)
     .map(({ spec }) => spec.claims);
   return own.some((claims) => claims.length === 0) ? [] : [...new Set(own.flat())];
 }

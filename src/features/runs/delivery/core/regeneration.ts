@@ -4,6 +4,7 @@
  * command fails, the change is checked without its output, and is then rejected or held for review.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import { failureText } from '../../verdict/core/failure-text.ts';
 import { guardChecks, installsOnline, waitsForInstall } from './landing-queue.ts';
@@ -52,7 +53,7 @@ export function regeneratePayload(
   if (regenerate === undefined) return {};
   const all = [...tasks.values()];
   const guards = guardChecks(
-    all.filter(({ state, landing }) => state === 'landed' || landing !== null),
+    all.filter(({ state, landing }) => state === READY || landing !== null),
   );
   const claims = task.addedBy === undefined ? task.spec.claims : [];
   return {

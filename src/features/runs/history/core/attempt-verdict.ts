@@ -3,6 +3,7 @@
  * Reputation and scheduling both count attempts by this rule.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 
 /**
  * Matches the failure text for a missing or non-executable program (exit codes 127 and 126), or a
@@ -28,7 +29,7 @@ export function attemptVerdict({
   role,
 }: work.AttemptRecord): 'success' | 'failure' | null {
   if (editedBy !== undefined || automatic === true || role !== undefined) return null;
-  if (outcome === 'landed') return 'success';
+  if (outcome === READY) return 'success';
   // The agent may have a reason for what its resolution leaves out.
   if (violations.some(({ rule }) => rule === 'work-lost')) return null;
   if (outcome === 'agent-failed' || outcome === 'sent-back') return 'failure';

@@ -5,10 +5,11 @@
  */
 import { join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { isPlainObject } from '../../../../core/kernel/index.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 import { readCaller } from '../../caller.ts';
-import { landedTaskResult, withoutFiles } from '../../core/results.ts';
+import { readyTaskResult, withoutFiles } from '../../core/results.ts';
 import type { RunView } from '../../types.ts';
 import { type GitIo, repositoryAt } from '../../workspace/io/repository/git.ts';
 import { parseLandingKeys } from '../../workspace/io/repository/landing.ts';
@@ -23,7 +24,7 @@ const INHERITED_CHARS_MAX = 24 * 1024;
 const ROUNDING_MS = 1000;
 
 /** A landed task whose agent stated decisions. */
-export interface LandedDecisions {
+export interface ReadyDecisions {
   readonly run: string;
   /** The newest commit of that run. */
   readonly tip: string;
@@ -38,12 +39,12 @@ export interface LandedDecisions {
   readonly result: work.TaskResult;
 }
 
-export function landedDecisions({ run, tasks }: RunView): LandedDecisions[] {
+export function readyDecisions({ run, tasks }: RunView): ReadyDecisions[] {
   const identities = new Map(tasks.map(({ spec }) => [spec.id, spec.identity]));
   return tasks.flatMap((task) => {
-    const result = task.merge === undefined ? landedTaskResult(task) : null;
+    const result = task.merge === undefined ? readyTaskResult(task) : null;
     if (result?.decisionRecord?.status !== 'stated') return [];
-    const { fence, agent, startedAt } = task.attempts.find(({ outcome }) => outcome === 'landed')!;
+    const { fence, agent, startedAt } = task.attempts.find(({ outcome }) => outcome === READY)!;
     const identity = identities.get(task.follows ?? task.spec.id);
     const origin = { run: run.spec.run, tip: run.tip, attempt: fence, agent, since: startedAt };
     return [
@@ -60,7 +61,7 @@ export async function keepDecisions(places: Places, view: RunView): Promise<void
   const caller = readCaller(places, view.run.spec.run);
   // A coding agent's `forget` leaves nothing of its task.
   if (caller !== null && caller.keepsDecisions !== true) return;
-  const landed = withCallers(places, landedDecisions(view));
+  const landed = withCallers(places, readyDecisions(view));
   const last = landed.reduce((latest, { since }) => Math.max(latest, since), 0);
   if (landed.length > 0) await writeExtract(directory(places), view.run.spec.run, last, { landed });
 }
@@ -69,10 +70,10 @@ export async function keepDecisions(places: Places, view: RunView): Promise<void
  * Returns the landed decisions of all runs of the repository, oldest first. A run that cannot be
  * read has none.
  */
-export async function readLandedDecisions(places: Places): Promise<LandedDecisions[]> {
+export async function readReadyDecisions(places: Places): Promise<ReadyDecisions[]> {
   const stored = withCallers(
     places,
-    (await extractFromStores(places, landedDecisions)).items.flat(),
+    (await extractFromStores(places, readyDecisions)).items.flat(),
   );
   const kept = (await readExtracts(directory(places), isExtract)).items.flatMap(
     ({ landed }) => landed,
@@ -89,8 +90,8 @@ export async function findInBase(
   io: GitIo,
   top: string,
   base: string,
-  all: readonly LandedDecisions[],
-): Promise<LandedDecisions[]> {
+  all: readonly ReadyDecisions[],
+): Promise<ReadyDecisions[]> {
   if (all.length === 0) return [];
   const log = new CommitLog(io, await repositoryAt(io, top));
   const byKey = Map.groupBy(all, ({ run, attempt, result }) => `${run} ${result.task} ${attempt}`);
@@ -145,7 +146,7 @@ export async function findInBase(
  * Returns the results that fit into a task's record, and counts the others. The newest take
  * priority.
  */
-export function inheritedResults(all: readonly LandedDecisions[], omitted = 0): work.Dependencies {
+export function inheritedResults(all: readonly ReadyDecisions[], omitted = 0): work.Dependencies {
   let chars = 0;
   const newest = all
     .toReversed()
@@ -156,7 +157,7 @@ export function inheritedResults(all: readonly LandedDecisions[], omitted = 0): 
   };
 }
 
-function withCallers(places: Places, all: readonly LandedDecisions[]): LandedDecisions[] {
+function withCallers(places: Places, all: readonly ReadyDecisions[]): ReadyDecisions[] {
   return [...Map.groupBy(all, ({ run }) => run)].flatMap(([run, own]) => {
     const caller = readCaller(places, run);
     return caller === null
@@ -169,7 +170,7 @@ function directory({ home }: Places): string {
   return join(home, 'decisions', 'runs');
 }
 
-function isExtract(value: unknown): value is { readonly landed: readonly LandedDecisions[] } {
+function isExtract(value: unknown): value is { readonly landed: readonly ReadyDecisions[] } {
   const landed = isPlainObject(value) ? value['landed'] : null;
   return (
     Array.isArray(landed) &&

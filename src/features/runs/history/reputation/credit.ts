@@ -10,6 +10,7 @@
  */
 import type { RunView } from '../../types.ts';
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { seededRandom } from '../../../../core/kernel/index.ts';
 import { coverageShares, shapleyValues, type Worth } from '../../../../core/structures/credit.ts';
 
@@ -30,7 +31,7 @@ export interface Credit {
  * rival's change landed instead.
  */
 const VALID_OUTCOMES: ReadonlySet<work.AttemptRecord['outcome']> = new Set([
-  'landed',
+  READY,
   'outscored',
   'candidate',
 ]);
@@ -91,7 +92,7 @@ export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
     return number;
   };
   for (const task of tasks) {
-    const landed = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
+    const landed = task.attempts.findLast((attempt) => attempt.outcome === READY);
     const closed = new Set(landed?.vet?.closed ?? []);
     unlisted += landed?.vet?.more ?? 0;
     for (const attempt of task.attempts) {
@@ -119,7 +120,7 @@ export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
  * it counts as a single item that the landing agent closed.
  */
 function agentsByItem({ attempts }: work.TaskRecord): string[][] {
-  const landed = attempts.findLast(({ outcome }) => outcome === 'landed')!;
+  const landed = attempts.findLast(({ outcome }) => outcome === READY)!;
   const closers = new Map(landed.vet?.closed.map((item): [string, string[]] => [item, []]));
   for (const { agent, outcome, vet } of attempts) {
     if (VALID_OUTCOMES.has(outcome)) {

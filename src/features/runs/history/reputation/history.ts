@@ -3,6 +3,7 @@
  * computed. It does no I/O.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { isOutage, attemptVerdict } from '../core/attempt-verdict.ts';
 import { parseLandingKeys } from '../../workspace/io/repository/landing.ts';
@@ -86,7 +87,7 @@ interface Landed {
 export function extractRunHistory({ run, tasks }: RunView): RunHistory {
   const landings = new Map(
     tasks.flatMap((task) => {
-      const landed = task.attempts.find(({ outcome }) => outcome === 'landed');
+      const landed = task.attempts.find(({ outcome }) => outcome === READY);
       return landed === undefined
         ? []
         : [[task.spec.id, { id: attemptId(run, task, landed), task, attempt: landed }] as const];

@@ -6,6 +6,7 @@
  */
 import { join } from 'node:path';
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
@@ -111,7 +112,7 @@ export async function findExamples(
 
 function extractLessons({ run, tasks }: RunView): Lesson[] {
   return tasks.flatMap(({ spec, attempts }) => {
-    const to = attemptChange(attempts.find(({ outcome }) => outcome === 'landed'));
+    const to = attemptChange(attempts.find(({ outcome }) => outcome === READY));
     // For each kind of failure, keep the last attempt that had it, which is the closest to the fix.
     const last = new Map(
       attempts.flatMap((attempt) =>

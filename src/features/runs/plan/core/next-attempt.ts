@@ -5,6 +5,7 @@
 import { type Purpose, requiredBudget } from '../../budget/allowance.ts';
 import { costBalances } from '../../budget/draws.ts';
 import type { work } from '../../contracts/index.ts';
+import { READY, RUNNABLE } from '../../contracts/stored-names.ts';
 import { isBusy } from '../../core/records.ts';
 import { conflictedTasks } from '../../delivery/core/conflicts.ts';
 import { Estimates } from './routing/estimates.ts';
@@ -41,7 +42,7 @@ export function findShortfall(
   const byId = new Map(tasks.map((task) => [task.spec.id, task]));
   const startable = [...new Set([...conflictedTasks(byId), ...tasks])]
     .filter(({ spec, state }) => STARTABLE.has(state) && !dismissed.has(spec.id))
-    .filter(({ spec }) => spec.needs.every((id) => byId.get(id)?.state === 'landed'));
+    .filter(({ spec }) => spec.needs.every((id) => byId.get(id)?.state === READY));
   if (startable[0] === undefined) return null;
 
   // A resume gives a task that was given up its attempts again.
@@ -64,7 +65,7 @@ export function findShortfall(
 export function nextPurpose({ reviewer, attempts, state }: work.TaskRecord): Purpose {
   if (reviewer != null) return 'review';
   const last = attempts.at(-1);
-  return state === 'ready' && last?.outcome === 'interrupted' && last.resumable === true
+  return state === RUNNABLE && last?.outcome === 'interrupted' && last.resumable === true
     ? 'continuation'
     : 'attempt';
 }

@@ -3,6 +3,7 @@
  * them, and commands use them to explain why a request is rejected.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { TASKS_MAX } from './found-tasks.ts';
 import { isActive, isOver } from '../../core/records.ts';
 import { capabilityProblem, taskAgents } from '../../plan/core/routing/eligibility.ts';
@@ -64,7 +65,7 @@ export function whyNotCancelled(
   { spec, state, cancelledBy }: work.TaskRecord,
 ): string | null {
   if (cancelledBy !== undefined) return `task ${spec.id} was already cancelled by ${cancelledBy}`;
-  if (state === 'landed') return `task ${spec.id} is already finished`;
+  if (state === READY) return `task ${spec.id} is already finished`;
   if (!isActive(run)) return `run ${run.spec.run} has ended`;
   return state === 'landing' ? `task ${spec.id} is being committed now` : null;
 }

@@ -3,6 +3,7 @@
  * one change.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { isDiscredited, isFromScreening } from './completion.ts';
 import { requirementGap } from './evidence-label.ts';
 
@@ -11,7 +12,7 @@ import { requirementGap } from './evidence-label.ts';
  * landed.
  */
 export function workSoFar(tasks: readonly work.TaskRecord[]): work.EarlierWork {
-  const landed = tasks.filter(({ state }) => state === 'landed');
+  const landed = tasks.filter(({ state }) => state === READY);
   const first = landed[0]!;
   return landed.reduce(
     withRound,
@@ -28,7 +29,7 @@ function withRound(before: work.EarlierWork, task: work.TaskRecord): work.Earlie
   if (isPlainMerge(task)) return before;
 
   const result = evidence?.reproduction;
-  const attempt = task.attempts.findLast(({ outcome }) => outcome === 'landed') ?? {};
+  const attempt = task.attempts.findLast(({ outcome }) => outcome === READY) ?? {};
   // A person has overruled the reproduction, or it passed for the wrong reason. A later change
   // alters neither.
   const isVoid =

@@ -4,6 +4,7 @@
  * kind that the `hold:` setting lists.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 
 /**
  * Returns the quarantine and flag reasons for a change that was just collected from the agent's
@@ -61,7 +62,7 @@ function quarantineReason(
   for (const { attempts } of tasks.values()) {
     accepted += attempts.filter(
       (attempt) =>
-        attempt.outcome === 'landed' &&
+        attempt.outcome === READY &&
         attempt.agent === name &&
         attempt.editedBy === undefined &&
         attempt.automatic !== true,

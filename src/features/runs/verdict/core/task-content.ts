@@ -3,6 +3,7 @@
  * text of its messages.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 import { mergeLeftOut } from '../../contracts/left-out.ts';
 import { evidenceLabel } from './evidence-label.ts';
 import { uncheckedLines } from './evidence-text.ts';
@@ -29,7 +30,7 @@ export function taskContent(task: work.TaskRecord): TaskContent | null {
   const paths = reproductionPaths(task);
   const content =
     task.content ??
-    contentOfAttempts(attempt, task.state === 'landed' && paths.size > 0 ? authorsFiles(task) : []);
+    contentOfAttempts(attempt, task.state === READY && paths.size > 0 ? authorsFiles(task) : []);
   const files = content.files.map((file) =>
     paths.has(file.path) ? { ...file, isReproduction: true as const } : file,
   );
@@ -95,7 +96,7 @@ export function taskLabel({
   merge,
   verdicts,
 }: work.TaskRecord): Labelled {
-  if (state !== 'landed' && state !== 'held') return { label: null, unchecked: [] };
+  if (state !== READY && state !== 'held') return { label: null, unchecked: [] };
   const notRun = verdicts
     .filter(({ status }) => status === 'unavailable')
     .map(({ check }) => `the check ${check} could not run`);
@@ -106,7 +107,7 @@ export function taskLabel({
 }
 
 function chosenAttempt({ state, attempts }: work.TaskRecord): work.AttemptRecord | undefined {
-  return state === 'landed' || state === 'held'
+  return state === READY || state === 'held'
     ? attempts.findLast(({ outcome }) => outcome === state)
     : undefined;
 }

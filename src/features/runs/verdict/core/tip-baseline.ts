@@ -6,6 +6,7 @@
  * does not run.
  */
 import type { work } from '../../contracts/index.ts';
+import { READY } from '../../contracts/stored-names.ts';
 
 /**
  * Matches a title such as "Fix the failing tests". A wrong guess is safe, because such a task lands
@@ -95,7 +96,7 @@ export function gatedTasks(
   const needed = new Set<string>();
   // Go backwards, so that a task is visited before its dependencies.
   for (const { spec, state } of [...tasks].toReversed()) {
-    if (!spec.given || state === 'landed') continue;
+    if (!spec.given || state === READY) continue;
     const repairs = checksToImprove(run, spec).some((name) =>
       unusable.some(({ check }) => check === name),
     );

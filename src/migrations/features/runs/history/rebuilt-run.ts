@@ -9,6 +9,7 @@
  */
 import { canonicalJson } from '../../../../core/kernel/index.ts';
 import { work } from '../../../../features/runs/contracts/index.ts';
+import { READY } from '../../../../features/runs/contracts/stored-names.ts';
 import type { StoredWrite } from '../../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../../core/protocol/index.ts';
 import {
@@ -224,10 +225,10 @@ class RunRebuilder {
       } = body;
       const proof = { verifiedBy, newTests, ...(evidence === undefined ? {} : { evidence }) };
       this.#updateAttempt(
-        { ...task, state: 'landed', commit, checkedAs, ...proof, accepted },
+        { ...task, state: READY, commit, checkedAs, ...proof, accepted },
         attemptNumber,
         {
-          outcome: 'landed',
+          outcome: READY,
         },
       );
       this.#taskByCommit.set(commit, task.spec.id);
@@ -267,7 +268,7 @@ class RunRebuilder {
     const check = this.#results.get(`check/${this.#taskByCommit.get(task.checkedAs ?? '')}`) as
       | work.CheckResult
       | undefined;
-    if (task.state === 'landed') return { ...task, verdicts: check?.verdicts ?? [] };
+    if (task.state === READY) return { ...task, verdicts: check?.verdicts ?? [] };
     const last = task.attempts.at(-1);
     const continues =
       last?.outcome === 'interrupted' && last.change !== null && task.spec.rivals.length === 0;

@@ -5,7 +5,7 @@
 import {
   sharedPromptPrefixes,
   resultLines,
-  landedResults,
+  readyResults,
 } from '../../../../features/runs/agents/context/run-context.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -49,7 +49,7 @@ export async function contextCommand(given: Parsed, surface: Surface): Promise<R
             ]),
     };
   }
-  const results = landedResults(view, view.tasks.find(({ spec }) => spec.id === task)?.spec);
+  const results = readyResults(view, view.tasks.find(({ spec }) => spec.id === task)?.spec);
   return {
     document: { schema: 'skein.context.v1', run, task, results },
     text: (style) => {

@@ -9,6 +9,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
 import type { work } from '../../../../features/runs/contracts/index.ts';
+import { READY, RUNNABLE } from '../../../../features/runs/contracts/stored-names.ts';
 import { Type } from '../../../../core/protocol/index.ts';
 import { taskLabel } from '../../../shared/task-evidence.ts';
 import type { ApiContext } from '../../context.ts';
@@ -136,7 +137,7 @@ async function findRejection(
   );
   if (isRejected !== true) return undefined;
 
-  const isWaiting = task.state === 'ready' && (!live || view.run.phase === 'draining');
+  const isWaiting = task.state === RUNNABLE && (!live || view.run.phase === 'draining');
   const next = [`skein ${isWaiting ? 'resume' : 'status'} ${run}`];
   return {
     run,
@@ -320,7 +321,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       const changes = tasks.map((task) => {
         const record = records.get(task);
         const { label, unchecked } =
-          record?.state === 'landed' ? taskLabel(record) : { label: null, unchecked: [] };
+          record?.state === READY ? taskLabel(record) : { label: null, unchecked: [] };
         return {
           task,
           ...(record?.follows && { follows: record.follows }),

@@ -7,6 +7,7 @@ import { taskDetailText } from '../../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../../features/runs/contracts/index.ts';
+import { READY } from '../../../../features/runs/contracts/stored-names.ts';
 import { Deliveries } from '../../../../features/runs/delivery/deliveries.ts';
 import { runCost } from '../../../../features/runs/projection.ts';
 import {
@@ -186,7 +187,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     cost: cost.unknownAttempts > 0 ? ('unknown' as const) : cost.spent,
     ...estimateFlag([cost]),
   };
-  const landed = new Set(tasks.flatMap(({ spec, state }) => (state === 'landed' ? spec.id : [])));
+  const landed = new Set(tasks.flatMap(({ spec, state }) => (state === READY ? spec.id : [])));
   const current = new Set([...groupRounds(tasks).values()].map(currentRound));
   const rows = tasks.map((task) => {
     const { spec, state, attempts, follows, messages, needsReview = [] } = task;
@@ -203,9 +204,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     const detail =
       state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : waitOrDetail;
     const note =
-      state === 'landed' || found.value.live
-        ? cardNote(task, record.spec.evidence?.candidates)
-        : '';
+      state === READY || found.value.live ? cardNote(task, record.spec.evidence?.candidates) : '';
     return {
       id: spec.id,
       title: spec.title,
@@ -222,7 +221,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   });
   const commits = new Map(
     tasks.flatMap(({ spec, state, commit }) =>
-      state === 'landed' ? [[spec.id, commit!] as const] : [],
+      state === READY ? [[spec.id, commit!] as const] : [],
     ),
   );
   return {
@@ -241,7 +240,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
  */
 function cardNote(task: work.TaskRecord, planned: number | undefined): string {
   const { state, attempts, verdicts, verifiedBy = [], newTests, evidence } = task;
-  if (state === 'landed') {
+  if (state === READY) {
     return labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence);
   }
   const last = attempts.at(-1);

@@ -4,6 +4,7 @@ import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import { progressOf, runningUsage } from '../../../../features/runs/projection.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../../features/runs/contracts/index.ts';
+import { READY } from '../../../../features/runs/contracts/stored-names.ts';
 import { requirementsTestedText } from '../../../../features/runs/contracts/completion.ts';
 import {
   listedRequirements,
@@ -159,7 +160,7 @@ function describeAttempts(view: RunView, task: work.TaskRecord, live: boolean) {
       const checkResults = {
         violations,
         failure,
-        verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictDocument),
+        verdicts: (outcome === READY ? task.verdicts : verdicts).map(verdictDocument),
       };
       const displayedOutcome = outcome === 'running' && !live ? 'interrupted' : outcome;
       return {

@@ -29,7 +29,7 @@ import { COUNT_TABLE } from '../reports/status.ts';
 const AUDITED_TYPES_MAX = 256;
 
 interface RunRecords {
-  readonly editions: CanaryReleases;
+  readonly canaries: CanaryReleases;
   readonly budgets: Budgets;
   readonly states: States;
 }
@@ -90,7 +90,7 @@ export class Completions {
     const { address, until } = work.options;
     const { agent, correlation, edition, type: inputType, from, at } = item.record;
 
-    this.#runs.editions.judge(item, now - from, true, now, out);
+    this.#runs.canaries.judge(item, now - from, true, now, out);
     if (done.state !== undefined) {
       this.changeState(
         item,

@@ -29,11 +29,11 @@ const TRIES_LISTED = 1_000;
 
 export class FailedAttempts {
   readonly #workload: Workload;
-  readonly #editions: CanaryReleases;
+  readonly #canaries: CanaryReleases;
 
-  constructor(work: Workload, editions: CanaryReleases) {
+  constructor(work: Workload, canaries: CanaryReleases) {
     this.#workload = work;
-    this.#editions = editions;
+    this.#canaries = canaries;
   }
 
   /**
@@ -65,11 +65,11 @@ export class FailedAttempts {
     const isLast = retry?.ok !== true;
     const isFault = CANARY_FAULT_REASONS.has(refusal.reason);
     this.#countFailure(agent.name, now, out);
-    if (isFault) this.#editions.judge(item, null, isLast, now, out);
+    if (isFault) this.#canaries.judge(item, null, isLast, now, out);
     const fallsBack =
       isLast &&
       isFault &&
-      this.#editions.isTrial(item) &&
+      this.#canaries.isTrial(item) &&
       agent.kind !== 'once' &&
       record.cancelled === undefined;
     // A shard may hand the request to another one if it, or one of its steps, has only run out of
@@ -140,7 +140,7 @@ export class FailedAttempts {
     };
     const failure = { failed: 'unavailable', detail: error.message, error: errorInfo(error) };
     out.audit({ kind: 'decision', body: { ...about, ...failure, ...sampledIds(item.trace) } });
-    this.#editions.judge(item, null, false, now, out);
+    this.#canaries.judge(item, null, false, now, out);
     listFailure(item, { reason: 'unavailable', detail: error.message, at: now });
     record.stepFailures = (record.stepFailures ?? 0) + 1;
     item.stepError = error.message;

@@ -7,7 +7,7 @@
  * - `lines` are the agents' queues, and an item's *lane* is its ordering key.
  * - `queue.end` frees an item's concurrency slot and tells the agent's circuit breaker how the run
  *   went: `worked`, `failed`, `halted`, or `unclear` if it says nothing about the agent's health.
- * - `editions` chooses between an agent's canary and its stable version.
+ * - `canaries` chooses between an agent's canary and its stable version.
  * - A *suspect* is an item that repeated crashes have interrupted. It may have to run alone, so
  *   that a further crash can be blamed on it (see `suspects.ts`).
  * - A gather runs as a call of `MESH_AGENT`. The agents that it asks (the mesh members) spend from
@@ -61,7 +61,7 @@ const BREAKER_ERROR_CHARS_MAX = 500;
 const BUDGET_CHECK_TIMER = '#budget-check';
 
 export class HandlerRuns {
-  readonly editions: CanaryReleases;
+  readonly canaries: CanaryReleases;
   readonly budgets: Budgets;
   readonly accounting: Accounting;
   readonly states: States = new States();
@@ -98,7 +98,7 @@ export class HandlerRuns {
   constructor(work: Workload) {
     const { agents, budget = null } = work.options;
     this.#workload = work;
-    this.editions = new CanaryReleases(work.lines, work.options.partition !== undefined);
+    this.canaries = new CanaryReleases(work.lines, work.options.partition !== undefined);
     this.budgets = new Budgets(
       agents.filter(({ name }) => !isSystemAgent(name)),
       budget,
@@ -106,7 +106,7 @@ export class HandlerRuns {
     );
     this.accounting = new Accounting(work, this.budgets);
     this.completions = new Completions(work, this);
-    this.#failures = new FailedAttempts(work, this.editions);
+    this.#failures = new FailedAttempts(work, this.canaries);
     work.series.spentBy = (agent) => this.budgets.spentBy(agent);
     work.spending.spentBefore = () => this.budgets.spentBy(WHOLE);
     work.onWithdrawn = ({ key }, out) => this.budgets.release(key, undefined, out);
@@ -217,11 +217,11 @@ export class HandlerRuns {
     const version =
       record.compensating === true
         ? record.edition
-        : this.editions.choose(item, order === 'all' ? item.id : lane);
+        : this.canaries.choose(item, order === 'all' ? item.id : lane);
     // The item changes versions, so its earlier failures no longer count against `maxAttempts`.
     if (version !== record.edition) {
       item.discountFailures();
-      if (version === undefined && this.editions.hasCanary(name)) {
+      if (version === undefined && this.canaries.hasCanary(name)) {
         this.#discardCanarySteps(item, context, out);
       }
     }
@@ -581,7 +581,7 @@ export class HandlerRuns {
     const failAttempt = (refusal: Refusal, isFinal = false): void =>
       this.#failures.handle(item, refusal, isFinal || mayHaveRunOnce, context, out);
     // A failing canary must not open the breaker for the stable version.
-    const failureResult = this.editions.isTrial(item) ? 'unclear' : 'failed';
+    const failureResult = this.canaries.isTrial(item) ? 'unclear' : 'failed';
 
     switch (outcome.status) {
       case 'done': {
