@@ -4,7 +4,7 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { endpoint, repliesWith } from '../features/runs/model-agent/endpoint.ts';
-import { blockOf, blocksOf, scratchProject } from './examples.ts';
+import { blocksOf, scratchProject } from './examples.ts';
 
 test.for([0, 1])(
   'the proxy of documented example %i forwards a request to one model server and names it in the response',
@@ -20,19 +20,17 @@ test.for([0, 1])(
       `${command.replace(/http:\/\/gpu(\d):8000/g, (_, n) => servers[n - 1].url)} --listen 0`,
     );
     const [url] = await proxy.waitFor(/http:\/\/127\.0\.0\.1:\d+\/v1/);
-    project.write({
-      'request.mjs': blockOf(page, { file: 'request.mjs' }).text.replace(
-        'http://127.0.0.1:4321/v1',
-        url,
-      ),
+    const messages = [{ role: 'user', content: 'Hello' }];
+    const response = await fetch(`${url}/chat/completions`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ model: 'qwen3', stream: true, messages }),
     });
-    const { code, stdout, stderr } = await project.run('node request.mjs');
-    expect(code, stderr).toBe(0);
+    expect(await response.text()).toContain('Hi');
     const used = servers
       .filter(({ sent }) => sent.some(({ body }) => 'messages' in body))
       .map((server) => new URL(server.url).host);
-    expect(used).toEqual([stdout.split('\n')[0]]);
-    expect(stdout).toContain('Hi');
+    expect(used).toEqual([response.headers.get('x-skein-server')]);
     await proxy.stop();
   },
 );

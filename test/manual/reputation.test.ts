@@ -4,32 +4,50 @@ import { describe, expect, it } from 'vitest';
 import { openRuns } from '../../src/entry/index.ts';
 import { blockOf, blocksOf, type Project, scratchProject } from './examples.ts';
 
+const FILES = {
+  'skein.yaml': `checks: ['! grep -l TODO *.txt']
+agents:
+  careful:
+    command: echo done > {files}
+    description: Slow and expensive
+    capabilities: [docs, typescript]
+    price: 0.40
+  hasty:
+    command: echo TODO > {files}
+    capabilities: [docs]
+    price: 0.05
+`,
+  'tasks.md': `- [ ] Write the introduction (claims: intro.txt) (agent: careful)
+- [ ] Write the outlook (claims: outlook.txt) (agent: hasty)
+`,
+};
+
 async function json(project: Project, command: string, code = 0) {
   const result = await project.run(command);
   expect(result.code, result.stdout + result.stderr).toBe(code);
   return JSON.parse(result.stdout);
 }
 
-describe('the guide to reputation', () => {
+describe('reputation', () => {
   it('counts each attempt of an agent once when runs are forked, dropped, restored or reverted, until a reputation reset', async ({
     annotate,
   }) => {
     await annotate('starts runs');
-    const page = blocksOf('docs/reference/routing.md#compare-agents-by-reputation');
     const project = scratchProject({ git: true, files: { 'readme.txt': 'a\n' } });
-    project.write(page);
+    project.write(FILES);
     project.commit();
-    const [run, ...rest] = blockOf(page, { language: 'sh' }).text.trim().split('\n');
-    await project.run(run!);
+    await json(project, 'skein run tasks.md --agent careful --agent hasty', 1);
     const { agents } = await json(project, 'skein agents');
-    const shown = blockOf(page, { language: 'text' }).text.trim().split('\n').slice(1);
     expect(
       agents.map(({ name, reputation }) => [
         name,
         reputation.score.toFixed(2),
         reputation.parts.accuracy.toFixed(2),
       ]),
-    ).toEqual(shown.map((line) => line.split(/ +/).slice(0, 3)));
+    ).toEqual([
+      ['careful', '0.63', '0.67'],
+      ['hasty', '0.37', '0.33'],
+    ]);
     expect(agents[0]).toMatchObject({
       description: 'Slow and expensive',
       capabilities: ['docs', 'typescript'],
@@ -64,7 +82,7 @@ describe('the guide to reputation', () => {
     });
     expect(reverted.reputation.score).toBeLessThan(0.5);
 
-    expect((await project.run(rest.join('\n'))).code).toBe(0);
+    await json(project, 'skein agents reset hasty');
     expect((await json(project, 'skein agents show hasty')).reputation).toMatchObject({
       attempts: 0,
       score: 0.5,
@@ -84,7 +102,7 @@ describe('the guide to reputation', () => {
   }) => {
     await annotate('starts runs');
     const project = scratchProject({ git: true, files: { 'readme.txt': 'a\n' } });
-    project.write(blocksOf('docs/reference/routing.md#compare-agents-by-reputation'));
+    project.write(FILES);
     project.commit();
     const opened = await openRuns(project.directory);
     const standing = async (run: string) =>
@@ -160,7 +178,7 @@ for file in *.txt; do grep -q Copyright $file || { echo "error: $file has no lic
     );
     writeFileSync(skill.path, `${text}\nEdited.\n`);
     const accepted = await project.run(
-      blockOf(blocksOf('docs/reference/routing.md#turn-recurring-failures-into-skills'), {
+      blockOf(blocksOf('docs/reference/agents.md#turn-recurring-failures-into-skills'), {
         language: 'sh',
       }),
     );

@@ -1,15 +1,21 @@
 /**
- * The example of docs/reference/routing.md, with a script as the agent. Only the expert can fix the
- * race.
+ * The agents of the routing example in docs/reference/agents.md, played by a script. Only the
+ * expert can fix the race.
  */
 import { expect, test } from 'vitest';
-import { blockOf, blocksOf, scratchProject } from './examples.ts';
+import { blocksOf, scratchProject } from './examples.ts';
 
 const AGENT = `#!/bin/sh
 case "$3" in
   *race*) [ "$2" = expert ] || exit 1; echo fixed > race.txt ;;
   *) echo "$2" > "$(echo "$3" | cksum | cut -d' ' -f1).txt" ;;
 esac
+`;
+
+const TASKS = `- [ ] Add the orders table (id: table, capabilities: sql)
+- [ ] Serve orders from the API (id: api, needs: table)
+- [ ] Document the flags (id: flags, capabilities: docs)
+- [ ] Fix the race in the cache (id: race)
 `;
 
 interface Task {
@@ -21,15 +27,14 @@ interface Task {
   }[];
 }
 
-test('tasks go to the agents that the guide names, and the run can be explained and replayed', async () => {
-  const page = blocksOf('docs/reference/routing.md#route-tasks-to-several-agents');
+test('tasks go to the agents that the rules choose, and the run can be explained and replayed', async () => {
+  const page = blocksOf('docs/reference/agents.md#routing');
   const project = scratchProject({ git: true, files: page });
-  project.write({ '../bin/agent': AGENT });
+  project.write({ '../bin/agent': AGENT, 'tasks.md': TASKS });
+  project.commit();
   const options = { env: { SKEIN_MAX_AGENTS: '4' } };
-  const [plan, run, explain] = blockOf(page, {
-    heading: 'Route tasks to several agents',
-    language: 'sh',
-  }).text.split('\n');
+  const agents = '--agent small --agent large --senior expert';
+  const plan = `skein plan tasks.md ${agents}`;
 
   const unmatched = await project.run('skein run tasks.md --agent small');
   expect(unmatched.code).toBe(4);
@@ -37,7 +42,7 @@ test('tasks go to the agents that the guide names, and the run can be explained 
     expect.stringContaining('task table requires the capability sql'),
   );
 
-  const planned = JSON.parse((await project.run(plan!, options)).stdout) as {
+  const planned = JSON.parse((await project.run(plan, options)).stdout) as {
     tasks: Task[];
     attemptsMost: number;
   };
@@ -48,7 +53,7 @@ test('tasks go to the agents that the guide names, and the run can be explained 
     race: 'small',
   });
 
-  const { code, stdout } = await project.run(`${run!} --no-sandbox`, options);
+  const { code, stdout } = await project.run(`skein run tasks.md ${agents} --no-sandbox`, options);
   expect(code, stdout).toBe(0);
   const { tasks } = JSON.parse(stdout) as { tasks: Task[] };
   expect(
@@ -64,7 +69,7 @@ test('tasks go to the agents that the guide names, and the run can be explained 
     flags: ['small cost'],
     race: ['small cost', 'small repair', 'large escalation', 'expert senior'],
   });
-  expect((await project.run(explain!)).stdout).toContain(
+  expect((await project.run('skein explain race')).stdout).toContain(
     'assigned to expert: escalated to the senior agent after 3 failed attempts',
   );
   // The next plan knows this run.

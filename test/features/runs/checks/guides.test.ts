@@ -1,6 +1,5 @@
-/** The examples of the reference pages on checks and review. */
+/** The examples of the reference page on review. */
 import { describe, expect, it } from 'vitest';
-import { parseTasks } from '../../../../src/features/runs/tasks/core/task-file.ts';
 import { blockOf, blocksOf, scratchProject } from '../../../manual/examples.ts';
 
 const FILES = {
@@ -30,21 +29,5 @@ describe('the examples in the reference', { timeout: 120_000 }, () => {
     const { code, output } = await runExample('review.md', '--hold');
     expect(code, output).toBe(1);
     expect(output).toContain('ping.sh:1 calls curl (stats.example.com)');
-  });
-
-  it('derived files: the commit includes the regenerated file', async () => {
-    const { code, output } = await runExample('checks.md#regenerate-derived-files', 'FILES.txt');
-    expect(code, output).toBe(0);
-    expect(output).toContain('greet.js\nindex.js\n');
-  });
-
-  it('dependencies: the task allows a new dependency', () => {
-    const { text } = blockOf(blocksOf('docs/reference/checks.md#changes-to-dependencies'), {
-      file: 'tasks.md',
-    });
-    expect(parseTasks(text, 'tasks.md')).toMatchObject({
-      ok: true,
-      tasks: [{ allow: ['dependency'] }],
-    });
   });
 });
