@@ -4,22 +4,57 @@ import { expect, test } from 'vitest';
 import { fleet } from '../../src/entry/index.ts';
 import { idle, PATIENT, SAFE, Switch } from '../features/fleet/mesh/meshes.ts';
 import { opened, up } from '../features/fleet/running-fleets.ts';
-import { blockOf, blocksOf, scratchProject } from './examples.ts';
+import { scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/reference/mesh-actions.md');
+const PROGRAMS = {
+  'fleet.ts': `
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
-test("the documented example makes a fleet's agents and an external member process commit a new configuration version", async ({
+export const Switch = defineContract('edge.intent.switch.v1', Type.Object({ version: Type.Integer() }));
+
+const gateway = agent('gateway', { actions: [Switch], instances: 2 }, {
+  prepare: async ({ version }) => \`routes-\${version}\`, // the slow part, ahead of time
+  commit: (_payload, routes, ctx) => console.error(\`\${ctx.member} now serves \${routes}\`),
+  abort: (_payload, routes) => console.error(\`discarded \${routes}\`),
+});
+
+export default fleet({ name: 'edge', agents: [gateway] });
+`,
+  'cache.ts': `
+import { joinMesh } from 'skein/mesh';
+import { Switch } from './fleet.ts';
+
+await joinMesh({
+  fleet: 'edge',
+  members: ['cache'],
+  actions: [Switch],
+  commit: ({ version }) => console.log(\`cleared for version \${version}\`),
+});
+console.log('joined');
+`,
+  'switch.ts': `
+import { connectFleet } from 'skein/fleet';
+import { Switch } from './fleet.ts';
+
+const { mesh } = await connectFleet({ name: 'edge' });
+const result = await mesh.act(Switch, { version: 2 }, { marginMs: 2000, idempotencyKey: 'version-2' });
+console.log(\`\${result.decision}: \${result.counts.committed} of \${result.counts.invited}\`);
+for (const { name, outcome } of result.members) console.log(name, outcome);
+`,
+};
+
+test("a client makes a fleet's agents and an external member process commit a new configuration version", async ({
   annotate,
 }) => {
   await annotate('starts three processes, and waits for the target time');
   const project = scratchProject();
-  project.write(page);
+  project.write(PROGRAMS);
   const running = await up(project, 'fleet.ts --watch');
-  const cache = project.start(blockOf(page, { file: 'cache.ts' }));
+  const cache = project.start('exec node cache.ts');
   await cache.waitFor(/joined/);
-  const { stdout, stderr } = await project.run(blockOf(page, { file: 'switch.ts' }));
+  const { stdout, stderr } = await project.run('node switch.ts');
   expect(stdout, stderr).toBe(
-    blockOf(page, { heading: 'Act from a program', language: 'text' }).text,
+    'commit: 3 of 3\ncache committed\ngateway.1 committed\ngateway.2 committed\n',
   );
   await cache.waitFor(/cleared for version 2/);
   await running.waitFor(/gateway\.2 now serves routes-2/);

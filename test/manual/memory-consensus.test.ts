@@ -1,13 +1,14 @@
-/** The examples of docs/reference/memory-consensus.md, as a reader runs them. */
+/** The example of docs/reference/memory.md#consensus, as a reader runs it. */
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/reference/memory-consensus.md');
+const page = blocksOf('docs/reference/memory.md#consensus');
 
 it('accepts the first of two conflicting facts and reports that the second lost', async () => {
-  const { code, stdout, stderr } = await scratchProject().run(
-    blockOf(page, { heading: 'Try it on one machine' }),
-  );
+  const compete = `skein memory learn 'refunds stop at 200' --fact 'refund limit = 200' --consensus --timeout 1m --host c || echo "exit code $?"
+    skein memory recall refunds --host c`;
+  const script = blockOf(page, { language: 'sh' }).text.replace(/^kill /m, `${compete}\nkill `);
+  const { code, stdout, stderr } = await scratchProject().run(script);
   expect(code, stdout + stderr).toBe(0);
   expect(stdout).toMatch(
     /"status": "agreed".*"status": "lost".*exit code 1.*"text": "refunds stop at 100"/s,
@@ -20,9 +21,4 @@ it('skein memory learn in a consensus group reports the new fact as proposed, no
   const { stdout, stderr } = await scratchProject().run(`export SKEIN_HOME=group
     skein memory group paxos --member a --member b; ${learn}`);
   expect(stdout, stderr).toMatch(/memory-learned.*"proposed": true/s);
-});
-
-it('the example agree.ts prints that a conflicting proposal lost, and identifies the winning fact', async () => {
-  const { stdout, stderr } = await scratchProject({ files: page }).run('node agree.ts');
-  expect(stdout, stderr).toBe('lost true\n');
 });

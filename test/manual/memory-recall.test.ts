@@ -1,46 +1,28 @@
-/** The examples of docs/reference/memory-recall.md. */
-import { readFileSync } from 'node:fs';
+/** The kinds of matches that docs/reference/memory.md#recall promises. */
 import { expect, it } from 'vitest';
 import { engram, searchIn } from '../features/memory/recall-index.ts';
-import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const PAGE = 'docs/reference/memory-recall.md';
-
-it('search.ts prints what its comments say', async () => {
-  const { code, stdout, stderr } = await scratchProject().run(
-    blockOf(blocksOf(PAGE), { file: 'search.ts' }),
-  );
-  expect(code, stderr).toBe(0);
-  expect(stdout.split('\n').slice(0, 4)).toEqual([
-    'matches "peanut" and "allergy" · observed · just now',
-    `[ 'no memory matches "medication"' ]`,
-    'Known',
-    expect.stringContaining('- getUserById throws'),
-  ]);
-});
-
-it('recall matches the documented table of examples', async () => {
-  const section = /## What matches[^]*?\n##/.exec(readFileSync(PAGE, 'utf8'))![0];
-  const rows = [...section.matchAll(/^\|[^|]+\| (`.*`) \| (.*) \|$/gm)];
-  expect(rows).toHaveLength(10);
-  for (const [, queries, cell] of rows) {
-    const [wanted, unwanted] = cell!.split(', but not ');
-    for (const [i, query] of queries!.split(', ').entries()) {
-      const texts = [wanted!.split(', ')[i]!, ...(unwanted?.split(' or ') ?? [])];
-      const { found } = await searchIn(texts.map((text, n) => engram(n, text)))({
-        text: query.slice(1, -1),
-      });
-      expect(
-        found.map(({ text }) => text),
-        query,
-      ).toEqual([texts[0]]);
-    }
-  }
-});
-
-it('changes.ts prints only the current facts', async () => {
-  const { stdout, stderr } = await scratchProject().run(
-    blockOf(blocksOf(PAGE), { file: 'changes.ts' }),
-  );
-  expect(stdout, stderr).toBe('Ann dislikes pizza, Ann lives in Ghent\n');
+it.each([
+  ['fail', 'failing'],
+  ['buy', 'bought'],
+  ['база', 'базы'],
+  ['cafe', 'Café'],
+  ['Zuerich', 'Zürich'],
+  ['api', 'ＡＰＩ'],
+  ['数据库', '生产数据库很慢'],
+  ['猫', '我的猫'],
+  ['食べる', '食べました'],
+  ['서울은', '서울에서'],
+  ['Datenbank', 'Produktionsdatenbank'],
+  ['Serverproblem', 'ein Problem am Server'],
+  ['user', 'getUserById'],
+  ['max_retries', 'maxRetries'],
+  ['settings', 'src/settings.py'],
+  ['5.1', 'v5.1.3', '1.5', '5.10'],
+  ['C#', 'C#', 'C', 'C++'],
+  ['conf*', 'configuration'],
+])('the query %s finds only "%s"', async (query, wanted, ...unwanted) => {
+  const search = searchIn([wanted, ...unwanted].map((text, n) => engram(n, text)));
+  const { found } = await search({ text: query });
+  expect(found.map(({ text }) => text)).toEqual([wanted]);
 });

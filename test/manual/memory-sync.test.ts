@@ -1,8 +1,12 @@
-/** The examples of docs/reference/memory-sync.md, as a reader runs them. */
+/** The commands of docs/reference/memory.md#sync, between two directories. */
 import { expect, it } from 'vitest';
-import { blockOf, blocksOf, scratchProject } from './examples.ts';
+import { scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/reference/memory-sync.md');
+const SYNC = `
+skein memory learn 'the build needs node 24' --home laptop
+skein memory sync laptop --home desktop --pair    # creates the replica in desktop
+skein memory recall node --home desktop
+`;
 
 async function succeeds(project, example) {
   const { code, stdout, stderr } = await project.run(example);
@@ -10,7 +14,7 @@ async function succeeds(project, example) {
   return stdout;
 }
 
-it('the documented commands create a memory replica and sync it while a program has the other replica open', async () => {
+it('the commands create a memory replica and sync it while a program has the other replica open', async () => {
   const project = scratchProject({
     files: {
       'hold.ts': `import { openMemory } from 'skein';
@@ -20,10 +24,7 @@ it('the documented commands create a memory replica and sync it while a program 
         setInterval(() => {}, 1000);`,
     },
   });
-  const printed = await succeeds(
-    project,
-    blockOf(page, { heading: 'Sync two directories', language: 'sh' }),
-  );
+  const printed = await succeeds(project, SYNC);
   expect(printed).toMatch(/skein\.memory-recalled\.v1[^]*the build needs node 24/);
   const program = project.start('exec node hold.ts');
   await program.waitFor(/open/);
@@ -35,11 +36,4 @@ it('the documented commands create a memory replica and sync it while a program 
   expect(metrics).toMatch(/^skein_memory_syncs_total\{host=".+"\} [1-9]/m);
   expect(metrics).toMatch(/^skein_memory_sync_health\{host=".+"\} 0$/m);
   await program.stop();
-});
-
-it.each([
-  ['sync.ts', 'clean healthy\n'],
-  ['instances.ts', 'refunds take five days\n'],
-])('the documented sync example %s prints the expected output', async (file, expected) => {
-  expect(await succeeds(scratchProject(), blockOf(page, { file }))).toBe(expected);
 });

@@ -1,68 +1,32 @@
-/** The examples of the memory reference, as a reader runs them. */
+/** The commands that encrypt a memory, as the reference describes them. */
 import { expect, it } from 'vitest';
-import { blockOf, blocksOf, scratchProject } from './examples.ts';
+import { scratchProject } from './examples.ts';
 
-const page = [
-  'memory-usage.md',
-  'memory-sync.md#resolve-conflicts',
-  'memory-sync.md#share-with-other-agents',
-  'memory-privacy.md#encrypt',
-].flatMap((section) => blocksOf(`docs/reference/${section}`));
-const shell = (containing) => blockOf(page, { language: 'sh', containing });
+const REKEY = `
+export SKEIN_MEMORY_KEY='first passphrase'
+skein memory learn 'the vault is in room 12' --home ../private
+SKEIN_MEMORY_NEW_KEY='second passphrase' skein memory rekey --home ../private
+`;
 
-async function succeeds(project, example, options) {
-  const { code, stdout, stderr } = await project.run(example, options);
+const RELAY = `
+desktop=$(skein memory card --home ../desktop --json | node -p 'JSON.parse(fs.readFileSync(0)).card')
+relay=$(skein memory card --home ../relay --json | node -p 'JSON.parse(fs.readFileSync(0)).card')
+skein memory encrypt team --member "$desktop" --relay "$relay"
+skein memory learn 'the launch is on 3 March' --scope team
+skein memory sync ../relay
+skein memory sync ../relay --home ../desktop
+skein memory revoke "$desktop" --scope team    # it cannot read later writes
+`;
+
+async function succeeds(project, example) {
+  const { code, stdout, stderr } = await project.run(example);
   expect(code, stdout + stderr).toBe(0);
   return stdout;
 }
 
-it('learns, recalls, syncs with a clone and resolves the conflict on both', async () => {
-  const project = scratchProject({ git: true });
-  await succeeds(
-    project,
-    "skein memory learn 'the build needs node 24' --tag build --fact 'node version = 24'",
-  );
-  expect(await succeeds(project, 'skein memory recall node build')).toMatch(
-    /skein\.memory-recalled\.v1[^]*the build needs node 24/,
-  );
-  await succeeds(project, shell('git clone'));
-  const conflicts = async (cwd) =>
-    JSON.parse(await succeeds(project, 'skein memory conflicts', { cwd })).conflicts;
-  const open = await conflicts('../other-clone');
-  expect(open).toMatchObject([{ about: 'node version is', sides: [{}, {}] }]);
-  await succeeds(project, shell('memory resolve'), { env: { CONFLICT: open[0].id.slice(0, 8) } });
-  expect(await conflicts('../other-clone')).toEqual([]);
-});
-
-it.each([
-  [
-    'remember.ts',
-    /^\[ 'the staging database is reset on Mondays' \]\nKnown\n- the staging database/,
-  ],
-  ['merge.ts', /^\[ 'the build needs node 24' \]\n$/],
-  ['team.ts', /^the cache is cold after a deploy\n$/],
-])('the documented example %s recalls the fact that it stored', async (file, expected) => {
-  expect(await succeeds(scratchProject(), blockOf(page, { file }))).toMatch(expected);
-});
-
-it('imports notes and moves them to another state directory', async () => {
-  const project = scratchProject({ git: true });
-  await succeeds(
-    project,
-    "mkdir notes; echo '- use tabs' > CLAUDE.md; echo 'It leaves at noon.' > notes/Ferry.md",
-  );
-  await succeeds(project, shell('memory import CLAUDE.md'));
-  const exported = await succeeds(project, 'skein memory export --home ../elsewhere');
-  const lines = exported.trim().split('\n');
-  expect(lines.map((line) => JSON.parse(line).text).toSorted()).toEqual([
-    'Ferry: It leaves at noon.',
-    'use tabs',
-  ]);
-});
-
 it('encrypts at rest and changes the passphrase', async () => {
   const project = scratchProject();
-  await succeeds(project, shell('memory rekey'));
+  await succeeds(project, REKEY);
   const recall = (key) =>
     project.run('skein memory recall vault --home ../private', { env: { SKEIN_MEMORY_KEY: key } });
   expect((await recall('second passphrase')).stdout).toContain('room 12');
@@ -72,9 +36,7 @@ it('encrypts at rest and changes the passphrase', async () => {
 
 it('passes an encrypted scope through a relay that cannot read it', async () => {
   const project = scratchProject({ git: true });
-  const [, scope] = /"scope": "(collective\/team~\w+)"/.exec(
-    await succeeds(project, shell('memory encrypt')),
-  );
+  const [, scope] = /"scope": "(collective\/team~\w+)"/.exec(await succeeds(project, RELAY));
   expect(await succeeds(project, 'skein memory recall launch --home ../desktop')).toContain(
     '3 March',
   );

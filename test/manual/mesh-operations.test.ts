@@ -1,7 +1,7 @@
-/** The examples of the reference for operating a mesh, and the exit codes that it promises. */
+/** The commands that operate a mesh, and the exit codes that the reference promises. */
 import { expect, onTestFinished, test } from 'vitest';
 import { calls, endpoint } from '../features/runs/model-agent/endpoint.ts';
-import { blockOf, blocksOf, scratchProject } from './examples.ts';
+import { scratchProject } from './examples.ts';
 
 const MEMBERS = `
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
@@ -18,6 +18,29 @@ const gateway = agent('gateway', { actions: [Switch], instances: 3 }, {
 const reviewer = (name: string, limit: number) => agent(name, { offers: [Vote] }, ({ amount }) => amount <= limit);
 
 export default fleet({ name: 'shop', agents: [gateway, reviewer('sales', 500), reviewer('finance', 100)] });
+`;
+
+const DESK = `
+import { agent, Ask, Broadcast, Delegate, fleet } from 'skein/fleet';
+
+const listener = agent('listener', { offers: [Broadcast] }, ({ text, from }) => {
+  console.error(\`\${from} says: \${text}\`);
+  return true; // acknowledges it
+});
+const analyst = (name: string) => agent(name, { offers: [Ask, Delegate] }, ({ text }) => \`\${text.split(' ').length} words\`);
+
+export default fleet({ name: 'desk', agents: [listener, analyst('east'), analyst('west')] });
+`;
+
+const REFUNDS = `
+import { agent, defineContract, fleet, person, Type } from 'skein/fleet';
+
+const Refund = Type.Object({ order: Type.String(), amount: Type.Number() }, { title: 'Refund this order?' });
+const Vote = defineContract('vote', Refund, { result: Type.Boolean() });
+
+const rules = agent('rules', { offers: [Vote] }, ({ amount }) => amount <= 500);
+
+export default fleet({ name: 'refunds', agents: [rules, person('reviewer', { offers: [Vote] })] });
 `;
 
 function documentsOf(stdout) {
@@ -90,11 +113,15 @@ test("a fleet's members are listed, act, answer and are healed", async () => {
 }, 300_000);
 
 test("a fleet's members take a broadcast, a question and a task", async () => {
-  const blocks = blocksOf('docs/reference/mesh-operations.md#broadcast-ask-and-delegate');
-  const project = scratchProject({ files: blocks });
+  const project = scratchProject({ files: { 'desk.ts': DESK } });
   const fleet = project.start('skein up desk.ts');
   await fleet.waitFor(/"started"/);
-  const example = await project.run(blockOf(blocks, { containing: 'skein broadcast' }));
+  const example = await project.run(`
+    skein broadcast 'The market closed early'
+    skein ask 'How long is this?' --sample 10
+    skein delegate 'Analyze the third quarter' --to east --key q3
+    skein top --once
+  `);
   expect(example.code, example.stdout + example.stderr).toBe(0);
   expect(documentsOf(example.stdout)).toMatchObject([
     { received: 1, acknowledged: 1, unsupported: ['east', 'west'] },
@@ -111,12 +138,16 @@ test("a fleet's members take a broadcast, a question and a task", async () => {
 }, 300_000);
 
 test('a human member answers a vote over the HTTP API', async () => {
-  const blocks = blocksOf('docs/reference/mesh-operations.md#a-person-as-a-member');
-  const project = scratchProject({ files: blocks, env: { SKEIN_API_TOKEN: 'p'.repeat(40) } });
+  const project = scratchProject({
+    files: { 'refunds.ts': REFUNDS },
+    env: { SKEIN_API_TOKEN: 'p'.repeat(40) },
+  });
   const fleet = project.start('skein up refunds.ts --listen 127.0.0.1:0');
   const [origin] = await fleet.waitFor(/http:\/\/127\.0\.0\.1:\d+/);
   await fleet.waitFor(/"started"/);
-  const voting = project.run(blockOf(blocks, { containing: 'mesh gather' }));
+  const voting = project.run(
+    `skein mesh gather vote '{"order":"A7","amount":80}' --quorum 2 --agree-on .`,
+  );
   const headers = { authorization: `Bearer ${'p'.repeat(40)}`, 'content-type': 'application/json' };
   const questions = async () =>
     (await (await fetch(`${origin}/api/v1/questions`, { headers })).json()).items;
@@ -142,16 +173,24 @@ test('a human member answers a vote over the HTTP API', async () => {
 test('a sentence asks a member, through the grammar and through a model', async () => {
   const model = await endpoint(calls(['ask', { target: 'west', text: 'How long is this?' }]));
   onTestFinished(() => model.close());
-  const blocks = blocksOf('docs/reference/mesh-operations.md');
-  const project = scratchProject({ files: blocks, env: { SKEIN_MODEL_BASE_URL: model.url } });
+  const project = scratchProject({
+    files: { 'desk.ts': DESK },
+    env: { SKEIN_MODEL_BASE_URL: model.url },
+  });
   const fleet = project.start('skein up desk.ts');
   await fleet.waitFor(/"started"/);
-  const lastAnswer = async (heading) =>
-    documentsOf((await project.run(blockOf(blocks, { heading }))).stdout).at(-1).says;
+  const lastAnswer = async (sentence, env) => {
+    const script = `skein mesh '${sentence}'; skein mesh 'do it'`;
+    const { stdout } = await project.run(script, { env });
+    return documentsOf(stdout).at(-1).says;
+  };
 
-  expect(await lastAnswer('Sentences')).toContain('  east: 4 words');
+  expect(await lastAnswer('ask east "How long is this?"')).toContain('  east: 4 words');
   expect(model.sent).toEqual([]);
-  expect(await lastAnswer('With a model')).toContain('  west: 4 words');
+  const translated = await lastAnswer('could you find out from west: How long is this?', {
+    SKEIN_MESH_MODEL: 'openai-compatible/qwen3',
+  });
+  expect(translated).toContain('  west: 4 words');
   expect(model.sent).toHaveLength(1);
   await fleet.stop();
 }, 300_000);

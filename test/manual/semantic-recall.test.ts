@@ -1,5 +1,5 @@
 /**
- * The examples of docs/reference/memory-recall.md#semantic-recall, and its statements about the CLI
+ * The example of docs/reference/memory.md#semantic-recall, and its statements about the CLI
  * and MCP, against a loopback endpoint.
  */
 import { Client } from '@modelcontextprotocol/client';
@@ -8,7 +8,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { embeddingsServer } from '../features/memory/embeddings-server.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/reference/memory-recall.md#semantic-recall');
+const page = blocksOf('docs/reference/memory.md#semantic-recall');
 const PATIENT = { SKEIN_EMBEDDINGS_TIMEOUT_MS: '20000' };
 
 function exampleAt({ url }, where) {
@@ -60,15 +60,4 @@ it('finds a synonym from the CLI and over MCP, and both say when the endpoint is
     code: 4,
     stdout: expect.stringContaining('set both or neither'),
   });
-});
-
-it('similar.ts finds a synonym', async () => {
-  const server = await embeddingsServer();
-  const example = exampleAt(server, { file: 'similar.ts' });
-  const patient = {
-    ...example,
-    text: example.text.replace("model: 'all-minilm'", '$&, timeoutMs: 20_000'),
-  };
-  const { stdout, stderr } = await scratchProject().run(patient);
-  expect(stdout, stderr).toBe('the doctor comes on Friday\n');
 });

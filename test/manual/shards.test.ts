@@ -1,23 +1,16 @@
 /**
- * The examples of docs/reference/fleet-shards.md and the starter of shards, as a reader runs them.
+ * The example of docs/reference/shards.md and the starter of shards, as a reader runs them.
  */
 import { expect, it } from 'vitest';
 import { until } from '../support/poll.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/reference/fleet-shards.md');
+const page = blocksOf('docs/reference/shards.md#entities');
 
-it.for([
-  ['entities.ts', 'Entities'],
-  ['health.ts', 'Health graph'],
-  ['authority.ts', 'Authority and trust'],
-  ['grow.ts', 'Instances'],
-  ['roles.ts', 'Role rebalancing'],
-  ['goals.ts', 'Goals and costs'],
-])('%s prints what the page shows', async ([file, heading], { annotate }) => {
+it('entities.ts prints what the page shows', async ({ annotate }) => {
   await annotate('runs a fleet in a new process');
-  const { stdout, stderr } = await scratchProject().run(blockOf(page, { file }));
-  expect(stdout, stderr).toBe(blockOf(page, { heading, language: 'text' }).text);
+  const { stdout, stderr } = await scratchProject().run(blockOf(page, { file: 'entities.ts' }));
+  expect(stdout, stderr).toBe(blockOf(page, { language: 'text' }).text);
 });
 
 it('the starter runs as generated, and responds to a full disk', async ({ annotate }) => {
