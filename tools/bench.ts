@@ -5,21 +5,15 @@
  * misses a target. A benchmark's default export returns its measurements.
  */
 import { spawn } from 'node:child_process';
-import { globSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import {
-  checkMeasurements,
-  type Measurement,
-  missesTarget,
-  table,
-  tableWithoutTargets,
-} from './bench/measurement.ts';
+import { checkMeasurements, type Measurement, missesTarget, table } from './bench/measurement.ts';
+import { record } from './bench/pages.ts';
 
 const SUFFIX = '.bench.ts';
-const PAGES = ['docs/performance.md', 'docs/benchmarks/*.md'];
 const directory = join(process.cwd(), 'bench');
 
 /** The child's side. It answers on file descriptor 3, because stdout belongs to the benchmark. */
@@ -51,22 +45,6 @@ function machine(): string {
   return `${cpu}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${process.platform}, Node ${process.versions.node}`;
 }
 
-/** Replaces what stands between the benchmark's markers, in the page that has them. */
-function record(name: string, text: string): void {
-  const marker = `<!-- bench: ${name} -->\n`;
-  for (const path of globSync(PAGES)) {
-    const page = readFileSync(path, 'utf8');
-    const start = page.indexOf(marker);
-    const end = page.indexOf('<!-- end -->', start);
-    if (start !== -1 && end !== -1) {
-      return writeFileSync(path, `${page.slice(0, start)}${marker}\n${text}\n\n${page.slice(end)}`);
-    }
-  }
-  throw new Error(
-    `no page has a section for ${name}: add "${marker.trim()}" and "<!-- end -->" to ${PAGES.join(' or ')}`,
-  );
-}
-
 async function runAll(wanted: readonly string[], shouldRecord: boolean): Promise<void> {
   const names = readdirSync(directory)
     .filter((file) => file.endsWith(SUFFIX))
@@ -87,7 +65,7 @@ async function runAll(wanted: readonly string[], shouldRecord: boolean): Promise
     }
     const caption = `\`npm run bench -- ${name}\` on ${machine()}.`;
     console.log(`\n${table(measurements)}\n\n${caption}`);
-    if (shouldRecord) record(name, `${tableWithoutTargets(measurements)}\n\n${caption}`);
+    if (shouldRecord) record(name, measurements, caption);
   }
 }
 

@@ -72,6 +72,50 @@ describe('npm run bench', () => {
     );
   });
 
+  describe('with a headline section in the manual', () => {
+    const headline = '<!-- bench: geese /^Lat/ -->\nstale\n<!-- end -->\n';
+    const remainder = '<!-- bench: geese -->\nstale\n<!-- end -->\n';
+    const read = (path) => readFileSync(join(project, path), 'utf8');
+    const record = (names, benchPage) => {
+      const rows = names.map((name) => ({ ...row, name }));
+      bench('geese', `export default () => ${JSON.stringify(rows)};`);
+      mkdirSync(join(project, 'docs'));
+      mkdirSync(join(project, 'bench/docs'));
+      writeFileSync(join(project, 'docs/performance.md'), headline);
+      writeFileSync(join(project, 'bench/docs/birds.md'), benchPage);
+      return run('--record', 'geese');
+    };
+
+    it('records each row once, and the command on both pages', () => {
+      expect(record(['Latency', 'Pause'], remainder).code).toBe(0);
+      const contents = (path) => read(path).match(/^<!-- bench.*|Latency|Pause|stale|npm run/gm);
+      expect(contents('docs/performance.md')).toEqual([
+        '<!-- bench: geese /^Lat/ -->',
+        'Latency',
+        'npm run',
+      ]);
+      expect(contents('bench/docs/birds.md')).toEqual([
+        '<!-- bench: geese -->',
+        'Pause',
+        'npm run',
+      ]);
+    });
+
+    it('writes nothing if a row has no section', () => {
+      const { code, out } = record(['Latency', 'Pause'], '');
+      expect(code).toBe(1);
+      expect(out).toContain('no page has a section for all rows of geese');
+      expect(read('docs/performance.md')).toBe(headline);
+    });
+
+    it('writes nothing if a section gets no row', () => {
+      const { code, out } = record(['Pause'], remainder);
+      expect(code).toBe(1);
+      expect(out).toContain('geese has no row for "<!-- bench: geese /^Lat/ -->"');
+      expect(read('bench/docs/birds.md')).toBe(remainder);
+    });
+  });
+
   it('fails when a target is missed or a bench breaks, and still runs the others', () => {
     bench('a-broken', "export default () => { throw new Error('no wind'); };");
     bench('b-missed', `export default async () => [${JSON.stringify({ ...row, samples: [7] })}];`);
