@@ -362,6 +362,7 @@ it('names an argument that is missing or invalid', async () => {
   );
   expect(() => chatAgent('a', settings, { prize: PRICE })).toThrow('prize');
   expect(() => chatAgent('a', new ToolLoopAgent(settings))).toThrow('with a model');
+  expect(() => chatAgent('a', { ...settings, group: true })).toThrow('the third argument');
   expect(() => chatHandler(app, 'a')).toThrow('user');
   expect(() => currentStep()).toThrow('only in a tool');
   for (const value of [null, 7, 'x y', [], Symbol('s'), () => {}]) {

@@ -34,6 +34,9 @@ export function chatAgent<Tools extends ToolSet = {}>(
 ): ChatAgent {
   if (typeof settings !== 'function') {
     checkArgument('chatAgent', 'settings', settings, someSettings);
+    if ('group' in settings) {
+      throw new InvalidOptionError('chatAgent: "group" belongs in the options, the third argument');
+    }
   }
   if (typeof settings !== 'function' && !settings.prepareCall) {
     checkToolSteps('chatAgent', options?.toolSteps, settings.tools);
