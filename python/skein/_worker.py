@@ -1,4 +1,4 @@
-"""The worker process: reads the fleet's lines and runs a handler for each message. See docs/reference/agent-protocol.md."""
+"""The worker process: reads the fleet's lines and runs a handler for each message. See design/formats/agent-protocol.md."""
 
 import asyncio
 import inspect

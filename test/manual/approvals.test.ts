@@ -1,16 +1,37 @@
 import { expect, it } from 'vitest';
-import { blockOf, blocksOf, scratchProject, withWaitingApproval } from './examples.ts';
+import { scratchProject, withWaitingApproval } from './examples.ts';
 
-const page = blocksOf('docs/reference/policy.md#approvals');
-const program = blockOf(page, { file: 'refunds.ts' });
+const files = {
+  'refunds.ts': `import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
-it('the documented example holds a large refund until skein approve is run, outside a git repository', async () => {
-  const project = scratchProject();
+const Refund = defineContract('shop.intent.refund.v1', Type.Object({ order: Type.String(), amount: Type.Number() }));
+const pay = agent('pay', { inputs: [Refund] }, (refund) => console.log(\`paid \${refund.amount}\`));
+
+const app = await fleet({
+  name: 'shop',
+  agents: [pay],
+  policy: \`
+    @approval("refunds above 50.00 need a person")
+    forbid (principal, action == Action::"shop.intent.refund.v1", resource)
+    when { context.input.amount.greaterThan(decimal("50.00")) };\`,
+  onApproval: ({ id, reason }) => console.log(\`\${id} waits: \${reason}\`),
+}).open({ home: '.skein' });
+
+await app.send(Refund, { order: 'a', amount: 19.99 }, 'a');
+await app.send(Refund, { order: 'b', amount: 120.5 }, 'b');
+await app.settled();
+await app.close();
+`,
+};
+const program = 'exec node refunds.ts';
+
+it('a fleet in a program holds a large refund until skein approve is run, outside a git repository', async () => {
+  const project = scratchProject({ files });
   const running = project.start(program);
   await running.waitFor(/approval\/[0-9a-f]{16} waits: refunds above 50.00 need a person/);
   await running.waitFor(/paid 19.99/);
   const decided = await project.run(
-    withWaitingApproval(blockOf(page, { heading: 'Approvals', language: 'sh' }).text),
+    withWaitingApproval("skein approve approval/ID -m 'Checked with the customer'"),
   );
   expect(decided.code, decided.stdout + decided.stderr).toBe(0);
   expect(await running.ended).toMatchObject({
@@ -19,8 +40,8 @@ it('the documented example holds a large refund until skein approve is run, outs
   });
 }, 120_000);
 
-it('the documented example requests approval once despite a kill, and accepts a decision while the fleet is down', async () => {
-  const project = scratchProject();
+it('a fleet in a program requests approval once despite a kill, and accepts a decision while the fleet is down', async () => {
+  const project = scratchProject({ files });
   const first = project.start(program);
   const [id] = await first.waitFor(/approval\/[0-9a-f]{16}/);
   await first.stop('SIGKILL');

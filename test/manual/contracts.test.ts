@@ -6,7 +6,7 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 it('lists, shows, compares and exports contracts as the reference shows', async () => {
   const project = scratchProject();
   const { code, stdout, stderr } = await project.run(
-    blockOf(blocksOf('docs/reference/contracts.md'), { heading: 'Commands' }),
+    blockOf(blocksOf('docs/reference/fleets.md#contracts'), { language: 'sh' }),
   );
   expect(code, stderr).toBe(0);
   expect(stdout).toMatch(/"bump": ?"none"/);
@@ -20,15 +20,9 @@ it('defines a contract from a Zod schema, and prints what its comments say', asy
     join(import.meta.dirname, '../../node_modules/zod'),
     join(project.directory, '../node_modules/zod'),
   );
-  const example = blockOf(blocksOf('docs/reference/contracts.md'), { language: 'ts' });
+  const example = blockOf(blocksOf('docs/reference/fleets.md#contracts'), { language: 'ts' });
   const { stdout, stderr } = await project.run(example);
   expect(stdout, stderr).toBe(
     [...example.text.matchAll(/; \/\/ (.*\n)/g)].map(([, said]) => said).join(''),
   );
-});
-
-it('catches an error as the guide to errors shows', async () => {
-  const page = blocksOf('docs/reference/errors.md');
-  const { stdout, stderr } = await scratchProject().run(blockOf(page, { language: 'ts' }));
-  expect(stdout, stderr).toBe(blockOf(page, { language: 'text' }).text);
 });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { documentOf, up } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/reference/decision-blocks.md');
+const page = blocksOf('docs/reference/fleets.md#decision-blocks');
 
 test('the documented bandit agent answers a request with one of its two prompt variants', async () => {
   const project = scratchProject({
@@ -13,12 +13,6 @@ test('the documented bandit agent answers a request with one of its two prompt v
   expect(result).toEqual({
     arm: expect.stringMatching(/^(terse|detailed)$/),
     solved: true,
-    alerts: [],
   });
   await running.stop();
-});
-
-test('the documented planning, sizing and ranking example prints the output that the page shows', async () => {
-  const { stdout, stderr } = await scratchProject().run(blockOf(page, { file: 'blocks.ts' }));
-  expect(stdout, stderr).toBe(blockOf(page, { language: 'text' }).text);
 });

@@ -2,7 +2,7 @@
  * Executes the examples of a documentation page the way a reader would: in a scratch project
  * outside the checkout.
  *
- *     const page = blocksOf('docs/reference/hosts.md');
+ *     const page = blocksOf('docs/reference/fleets.md');
  *     const project = scratchProject({ git: true, files: { 'a.txt': 'a\n' } });
  *     project.write(page);                                       // every block that names a file: ```ts title="flow.ts"
  *     const { code, stdout, stderr } = await project.run(blockOf(page, { heading: 'Quick start', language: 'sh' }));

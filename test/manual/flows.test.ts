@@ -14,6 +14,24 @@ const page = [
 const shop = blockOf(page, { file: 'shop.ts' });
 const shell = (containing) => blockOf(page, { language: 'sh', containing });
 
+/** The agent of `shop.ts` and a new version of it, which the example of a canary imports. */
+const BILL = `import { defineContract, Type } from 'skein/fleet';
+
+const schema = Type.Object({ customer: Type.String(), cents: Type.Integer() }, { additionalProperties: false });
+const Order = defineContract('shop.event.order.v1', schema, { orderingKey: 'customer' });
+const Balance = defineContract('shop.event.balance.v1', schema);
+
+const billing = (floor) => ({ customer, cents }, { emit, state, setState }) => {
+  const balance = Math.max(floor, state + cents);
+  setState(balance);
+  emit(Balance, { customer, cents: balance });
+};
+
+export const options = { inputs: [Order], outputs: [Balance], state: 0 };
+export const handler = billing(-Infinity);
+export const newHandler = billing(0);
+`;
+
 async function succeeds(project, example, options) {
   const { code, stdout, stderr } = await project.run(example, options);
   expect(code, stdout + stderr).toBe(0);
@@ -29,6 +47,7 @@ it('runs the quick start once, then inspects, replays and fuzzes it outside a re
   expect(await succeeds(project, shell('skein flow show shop'))).toMatch(
     /"skein\.flows\.v1"[^]*"skein\.flow\.v1"[^]*"done": 2/,
   );
+  project.write({ 'bill.ts': BILL });
   const replayed = await succeeds(project, shell('skein flow replay'));
   expect(replayed.match(/"messages": 2,[^]*?"differing": 0/g)).toHaveLength(2);
   expect(replayed).toContain('"findings": []');

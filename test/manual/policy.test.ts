@@ -8,7 +8,7 @@ const page = blocksOf('docs/reference/policy.md#the-active-policy');
 
 it('checks, activates and explains the policy of the reference', async () => {
   const project = scratchProject({ git: true, files: page });
-  const checked = await project.run(blockOf(page, { heading: 'Check and test it' }));
+  const checked = await project.run(blockOf(page, { containing: 'skein policy check' }));
   expect(checked.code, checked.stdout + checked.stderr).toBe(0);
 
   const reviewers = [];
@@ -30,7 +30,7 @@ it('checks, activates and explains the policy of the reference', async () => {
   );
   expect(second.code, second.stdout + second.stderr).toBe(0);
 
-  const explained = await project.run(blockOf(page, { heading: 'Explain a decision' }));
+  const explained = await project.run('skein policy explain policy/tests/agents.json');
   expect(JSON.parse(explained.stdout)).toMatchObject({
     inForce: true,
     decisions: [

@@ -23,6 +23,7 @@ import { Check } from 'typebox/value';
 import { beforeAll, describe, expect, it, type TestContext } from 'vitest';
 import type { RunSummary } from '../../src/surfaces/shared/index.ts';
 import { loadedFiles } from '../../tools/bench/loaded-files.ts';
+import { SHOP_HOSTS } from '../manual/shop-hosts.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { COMPILED } from '../features/runs/process.ts';
 import { CALCULATOR, git, repository } from '../features/runs/repositories.ts';
@@ -228,7 +229,7 @@ it('lets a program define its own typed actors and messages, as the reference sh
   annotate,
 }) => {
   await annotate('compiles a program against the package and runs it twice');
-  const page = readFileSync(new URL('../../docs/reference/hosts.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/reference/fleets.md', import.meta.url), 'utf8');
   const [, source = ''] = /```ts tally\.ts\n([^]*?)```/.exec(page) ?? [];
   writeFileSync(join(skein.app, 'tally.mts'), source);
   const terms = [
@@ -477,15 +478,14 @@ describe.skipIf(!hasNats)('hosts with separate state directories (needs nats-ser
     annotate,
   }) => {
     await annotate('starts a server and two programs on the package');
-    const page = readFileSync(new URL('../../docs/reference/hosts.md', import.meta.url), 'utf8');
-    const [, source = ''] = /```ts shop\.ts\n([^]*?)```/.exec(page) ?? [];
+    const page = readFileSync(new URL('../../docs/reference/fleets.md', import.meta.url), 'utf8');
     const [, install = ''] = /npm install (@nats-io\S+ @nats-io[^\s`]+)/.exec(page) ?? [];
     const server = await NatsServer.start();
     const started: ChildProcess[] = [];
     const start = (name: string): ChildProcess => {
       const cwd = join(skein.app, name);
       mkdirSync(join(cwd, '.skein'), { recursive: true });
-      writeFileSync(join(cwd, 'shop.ts'), source);
+      writeFileSync(join(cwd, 'shop.ts'), SHOP_HOSTS);
       const env = { PATH: process.env['PATH'], ...COMPILED, SHOP_NATS: server.url };
       const child = spawn(process.execPath, ['shop.ts', name], {
         cwd,
