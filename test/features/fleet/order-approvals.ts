@@ -76,12 +76,17 @@ export function orderApprovalTests(newPlace) {
     const schema = Type.Object({ cents: Type.Number(), proof: Type.Unknown() });
     const Pay = defineContract('pay', schema, { risk: 'gated', approval: 'proof' });
     const Refund = defineContract('refund', schema, { risk: 'gated', approval: 'proof' });
-    const bank = agent('bank', { offers: [Pay] }, (payment) => payment);
-    const app = await (
-      await newPlace()
-    ).open(fleet({ name: 'desk', agents: [bank], rules: [{ kind: 'message', name: Pay.type }] }));
+    let payment;
+    const till = agent('till', { inputs: [Place], outputs: [Pay] }, (cents, ctx) =>
+      ctx.emit(Pay, { cents, proof: PENDING_APPROVAL }),
+    );
+    const bank = agent('bank', { inputs: [Pay] }, (data) => void (payment = data));
+    const place = await newPlace();
+    const rules = [{ kind: 'message', name: Pay.type }];
+    const app = await place.open(fleet({ name: 'desk', agents: [till, bank], rules }));
 
-    const payment = await app.call(Pay, { cents: 5, proof: PENDING_APPROVAL });
+    await app.send(Place, 5);
+    await until(() => payment !== undefined);
 
     const key = await app.approvalKey();
     expect(verifyApproval(payment, key, Pay)).toBe(true);
