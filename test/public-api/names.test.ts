@@ -37,6 +37,20 @@ it.skipIf(!hasLatest)(
   },
 );
 
+it('the generated pages teach every command, flag and route', () => {
+  const paths = ['docs/reference/cli.md', 'docs/reference/http-routes.md'];
+  const pages = Object.fromEntries(paths.map((path) => [path, readFileSync(path, 'utf8')]));
+  // `--json` and `--help` stand once, above the commands.
+  const names = offered.filter(
+    (line) => /^(?:command|flag|route) /.test(line) && !/ (?:--json|--help|-h)$/.test(line),
+  );
+
+  const taught = new Set(findUnannouncedRemovals({ names, pages, changelog: '' }, [], ''));
+
+  expect(names.length).toBeGreaterThan(1000);
+  expect(names.filter((line) => !taught.has(line))).toEqual([]);
+});
+
 describe('a removed name', () => {
   const pages = {
     'docs/guides/start.md':

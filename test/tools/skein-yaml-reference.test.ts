@@ -25,9 +25,12 @@ function isDocumented(path: string[]): boolean {
   const [heading, key] =
     path.length === 1 ? ['Top-level keys', path[0]] : [path[0], path.slice(1).join('.')];
   const section = PAGE.split('\n## ').find((each) => each.startsWith(`${heading}\n`)) ?? '';
-  const rows = section.split('\n').filter((line) => line.startsWith(`| \`${key}\` |`));
-  const cells = rows.map((row) => row.slice(2, -2).split(' | '));
-  return cells.length > 0 && cells.every((row) => row.length === 4 && !row.includes(''));
+  const items = [...section.matchAll(/^- `([^`]+)` \((.+?)\): (.+)$/gm)].filter(
+    ([, name]) => name === key,
+  );
+  const hasDefault = ([, , type, text]) =>
+    text.includes(' Default: ') || /^(?:list|mapping)|, required$/.test(type);
+  return items.length > 0 && items.every(hasDefault);
 }
 
 test('every key of skein.yaml is in its section, with a type, a description and a default', () => {

@@ -26,7 +26,7 @@ const parsed = new Map<string, ts.SourceFile>();
  */
 export function exportsOf(path: string): readonly Export[] {
   const { statements, text } = parse(path);
-  const entryPoint = /^\/\*\* `(skein\/[\w-]+)`/.exec(text)?.[1];
+  const entryPoint = /^\/\*\*[\s*]+`(skein\/[\w-]+)`/.exec(text)?.[1];
   let section = '';
   const all = statements.flatMap((statement) => {
     if (
@@ -43,6 +43,13 @@ export function exportsOf(path: string): readonly Export[] {
     });
   });
   return all.filter(({ name }, i) => all.findIndex((each) => each.name === name) === i);
+}
+
+/** The declaration of a type that the file of `node` names, unless it is from another package. */
+export function resolve(node: ts.Node, name: string): ts.Statement | undefined {
+  return declarationsOf(node.getSourceFile().fileName, name).find(
+    (each) => !ts.isVariableStatement(each) && !ts.isFunctionDeclaration(each),
+  );
 }
 
 function declarationsOf(path: string, name: string): readonly ts.Statement[] {

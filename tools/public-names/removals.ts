@@ -81,8 +81,11 @@ function taughtBy({ pages }: Release): (line: string) => boolean {
 
     const section = commands.find((text) => text.startsWith(`${parent}\n`));
     if (section === undefined || child === undefined) return section !== undefined;
-    const usages = section.match(/^\| `(?:-\w, )?[\w-]+(?=[^`]*` \| (?!Deprecated))/gm) ?? [];
-    return shows(usages.join('\n'), name);
+    // A command lists them in a table or a list, and only names the flags that it shares.
+    const usages =
+      section.match(/^[|-] `(?:-\w, )?[\w-]+(?=[^`]*`(?: \||:) (?!Deprecated))/gm) ?? [];
+    const shared = section.match(/(?<=^- .*\]\(#[\w-]+\): ).*/gm) ?? [];
+    return shows([...usages, ...shared].join('\n'), name);
   };
 }
 

@@ -1,6 +1,6 @@
 /** The reference page of the metrics, from their help texts. */
 import { METRIC_HELP } from '../../src/core/protocol/metric-help.ts';
-import { code, page, table } from './markdown.ts';
+import { code, definition, list, page } from './markdown.ts';
 
 const SECTIONS: readonly {
   readonly title: string;
@@ -8,7 +8,7 @@ const SECTIONS: readonly {
   readonly note?: string;
 }[] = [
   {
-    title: 'Agents and flows',
+    title: 'Fleets',
     prefixes: ['agent', 'backlog', 'flow', 'source', 'connector', 'store'],
   },
   { title: 'Hosts', prefixes: ['host', 'bus', 'halt', 'metrics'] },
@@ -17,7 +17,7 @@ const SECTIONS: readonly {
   {
     title: 'Memory',
     prefixes: ['memory'],
-    note: 'These count from the time that the memory was opened. `metrics()` returns them, `skein metrics` prints them for every open memory, and a fleet serves those of its memory at `/metrics`.',
+    note: 'Reopening a memory resets these.',
   },
   { title: 'Mesh', prefixes: ['mesh'] },
   { title: 'Model servers', prefixes: ['inference'] },
@@ -35,16 +35,17 @@ export function metricsPage(): string {
     }
     return section;
   });
-  const row = ([name, help]: readonly [string, string]): string[] => [
-    code(`skein_${QUANTILES.test(name) ? name.replace(/_ms$/, '_p95_ms') : name}`),
-    help,
-  ];
+  const line = ([name, help]: readonly [string, string]): string =>
+    definition(
+      code(`skein_${QUANTILES.test(name) ? name.replace(/_ms$/, '_p95_ms') : name}`),
+      help.replace(/^Is (?=\d)/, ''),
+    );
   return page('Metrics', 'src/core/protocol/metric-help.ts', [
-    '[Endpoints](monitoring.md#metrics-and-health-checks) says where metrics are served, and the [runbook](alerts.md) explains the alerts. A name that ends in `_total` is a counter. One with `p95` is a quantile of the last interval, and also exists with `p50` and `p99`.',
+    'See [endpoints](monitoring.md#metrics-and-health-checks) and [alerts](alerts.md). Counters end in `_total`. Each `p95` covers the last interval, as do its `p50` and `p99`.',
     ...SECTIONS.flatMap((section) => [
       `## ${section.title}`,
       ...(section.note === undefined ? [] : [section.note]),
-      table(['Metric', 'Meaning'], sections.get(section)!.map(row)),
+      list(sections.get(section)!.map(line)),
     ]),
   ]);
 }

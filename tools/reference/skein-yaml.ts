@@ -1,6 +1,6 @@
 /** `docs/reference/skein-yaml.md`, from the file's schema. */
 import { AGENTS, SkeinFile } from '../../src/features/runs/config/index.ts';
-import { code, fenced, page, table } from './markdown.ts';
+import { code, definition, fenced, list, page } from './markdown.ts';
 
 /** The part of JSON Schema that `skein.yaml` uses. */
 interface Schema {
@@ -16,6 +16,9 @@ interface Schema {
   readonly minimum?: number;
   readonly maximum?: number;
 }
+
+/** The introduction says this once for all keys. */
+const PRECEDENCE = / `--[\w-]+` takes precedence\./;
 
 const EXAMPLE = `checks:
   - npm test
@@ -93,8 +96,6 @@ policies:
   fail-on: open
 `;
 
-const HEAD = ['Key', 'Type', 'Description', 'Default'];
-
 export function skeinYamlPage(): string {
   const file = SkeinFile as unknown as Schema;
   const { checks, services, preview, regenerate, sandbox, watch, prices, limits, policies } =
@@ -106,95 +107,103 @@ export function skeinYamlPage(): string {
     'src/features/runs/config/skein-file.ts and tools/reference/skein-yaml.ts',
     [
       'An optional file at the root of the repository. [`skein init`](cli.md#skein-init) writes one with the jobs of your CI and tries them, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
-      'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
+      'A list or mapping is empty unless it has a default. For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
       '## Example',
       fenced('yaml title="skein.yaml"', EXAMPLE),
       '## Top-level keys',
-      table(HEAD, rows(file, '', false)),
+      list(lines(file, '', false)),
       '## checks',
       'Each entry is a command, or a mapping with these keys. See [Checks](../guides/checks.md).',
-      table(HEAD, rows(checks!.items!.anyOf![1]!)),
+      list(lines(checks!.items!.anyOf![1]!)),
       '## jobs',
       'Each entry is `false`, or a mapping with these keys. See [Jobs](jobs.md).',
-      table(HEAD, rows(job)),
+      list(lines(job)),
       'A step is a script, or a mapping with these keys:',
-      table(HEAD, rows(job.properties!.steps!.items!.anyOf![1]!)),
+      list(lines(job.properties!.steps!.items!.anyOf![1]!)),
       "A job's service is a name, or a mapping with these keys:",
-      table(HEAD, rows(job.properties!.services!.items!.anyOf![1]!)),
+      list(lines(job.properties!.services!.items!.anyOf![1]!)),
       '## services',
       'Each entry is the name of a known server, or a mapping with these keys. See [Private services](services.md).',
-      table(HEAD, rows(services!.items!.anyOf![1]!)),
+      list(lines(services!.items!.anyOf![1]!)),
       '## preview',
       'A command, or a mapping with these keys. See [Previews](preview.md).',
-      table(HEAD, [
-        ...rows(preview!.anyOf![1]!),
-        ...rows(preview!.anyOf![1]!.properties!.processes!.items!, 'processes.'),
+      list([
+        ...lines(preview!.anyOf![1]!),
+        ...lines(preview!.anyOf![1]!.properties!.processes!.items!, 'processes.'),
       ]),
       '## regenerate',
-      table(HEAD, rows(regenerate!)),
+      list(lines(regenerate!)),
       '## sandbox',
       'See [Sandbox](../guides/sandbox.md#give-your-tests-what-they-need).',
-      table(HEAD, rows(sandbox!)),
+      list(lines(sandbox!)),
       '## watch',
       'See [`skein watch`](../guides/watch.md).',
-      table(HEAD, rows(watch!)),
+      list(lines(watch!)),
       '## agents',
       'A name has up to 64 letters, digits, `-` and `_`, and starts with a letter. Each agent has exactly one of the keys `preset`, `command` and `model`. See [Agents](../guides/agents.md).',
-      ...agentTables(),
+      ...agentSections(),
       '## prices',
       "Each key is a part of a model's name, and its value is a mapping with these keys.",
-      table(HEAD, rows(Object.values(prices!.patternProperties!)[0]!)),
+      list(lines(Object.values(prices!.patternProperties!)[0]!)),
       '## limits',
       'An amount is a number with an optional suffix `k`, `M` or `G` (powers of 1000). See [Limits](sandbox.md#limits).',
-      table(HEAD, rows(limits!)),
+      list(lines(limits!)),
       '## policies',
-      table(HEAD, rows(policies!)),
+      list(lines(policies!)),
     ],
   );
 }
 
-function agentTables(): string[] {
+function agentSections(): string[] {
   const kinds = Object.entries(AGENTS as unknown as Record<string, Schema>).map(
     ([kind, schema]) => ({
       kind,
-      rows: rows(schema),
+      lines: lines(schema),
     }),
   );
-  const isShared = (row: readonly string[]): boolean =>
-    kinds.every((kind) => kind.rows.some((other) => other.join() === row.join()));
+  const first = kinds[0]!;
+  const isShared = (line: string): boolean => kinds.every((kind) => kind.lines.includes(line));
   return [
     '### Every agent',
-    table(HEAD, kinds[0]!.rows.filter(isShared)),
-    ...kinds.flatMap((kind) => [
-      `### With ${code(kind.kind)}`,
-      table(
-        HEAD,
-        kind.rows.filter((row) => !isShared(row)),
-      ),
-    ]),
+    list(first.lines.filter(isShared)),
+    ...kinds.flatMap((kind) => {
+      const specific = kind.lines.filter((line) => !isShared(line));
+      const repeated = kind === first ? [] : specific.filter((line) => first.lines.includes(line));
+      const keys = repeated.map((line) => line.split(' ')[0]).join(', ');
+      return [
+        `### With ${code(kind.kind)}`,
+        list([
+          ...specific.filter((line) => !repeated.includes(line)),
+          ...(repeated.length === 0 ? [] : [definition(keys, `As with ${code(first.kind)}`)]),
+        ]),
+      ];
+    }),
   ];
 }
 
-function rows({ properties = {}, required = [] }: Schema, prefix = '', recurse = true): string[][] {
+function lines({ properties = {}, required = [] }: Schema, prefix = '', recurse = true): string[] {
   return Object.entries(properties).flatMap(([key, schema]) => {
     if (schema.description === undefined) {
       throw new Error(`the skein.yaml key ${prefix}${key} has no description`);
     }
     const [text, stated] = schema.description.split(' Default: ');
-    const byDefault = required.includes(key)
-      ? 'required'
-      : (stated?.replace(/\.$/, '') ?? emptyDefault(schema, prefix + key));
+    const isRequired = required.includes(key);
+    const startsEmpty = schema.type === 'array' || schema.type === 'object';
+    if (stated === undefined && !isRequired && !startsEmpty) {
+      throw new Error(
+        `the description of the skein.yaml key ${prefix}${key} has no "Default: ..."`,
+      );
+    }
+    const type = isRequired ? `${typeOf(schema)}, required` : typeOf(schema);
+    const byDefault = isRequired ? undefined : stated;
     const nested = recurse
-      ? (schema.anyOf ?? [schema]).flatMap((variant) => rows(variant, `${prefix}${key}.`))
+      ? (schema.anyOf ?? [schema]).flatMap((variant) => lines(variant, `${prefix}${key}.`))
       : [];
-    return [[code(prefix + key), typeOf(schema), text!, byDefault], ...nested];
+    return [
+      definition(`${code(prefix + key)} (${type})`, text!.replace(PRECEDENCE, ''), byDefault),
+      ...nested,
+    ];
   });
-}
-
-function emptyDefault({ type }: Schema, key: string): string {
-  if (type === 'array') return code('[]');
-  if (type === 'object') return code('{}');
-  throw new Error(`the description of the skein.yaml key ${key} does not end in "Default: ..."`);
 }
 
 function typeOf(schema: Schema): string {
