@@ -1,4 +1,4 @@
-"""Loads the package in `python/`, so that the example runs without `pip install`. See docs/reference/python.md."""
+"""Loads the package in `python/`, so that the example runs without `pip install`. See docs/reference/http-api.md#python."""
 
 import importlib.machinery
 import importlib.util

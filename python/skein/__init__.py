@@ -1,6 +1,6 @@
 """Agents for a Skein fleet (`serve`), members of its mesh (`Member`), and a client for its HTTP API (`Client`).
 
-See docs/reference/python.md.
+See docs/reference/http-api.md#python.
 """
 
 from ._async_context import AsyncCallback, AsyncContext

@@ -82,11 +82,11 @@ describe.skipIf(!hasCluster)(
 
       it('answers the documented queries, whatever the payloads hold', async () => {
         const page = readFileSync(
-          new URL('../../docs/reference/sql-views.md', import.meta.url),
+          new URL('../../docs/reference/monitoring.md', import.meta.url),
           'utf8',
         );
         const [messages, letters, costs, ledger] = await Promise.all(
-          [...page.matchAll(/```sql\n([^`]+)```/g)].map(([, query]) => link.database.query(query)),
+          [...page.matchAll(/^SELECT .+/gm)].map(([query]) => link.database.query(query)),
         );
         const shown = ODD.replaceAll('\0', '\uFFFD');
         expect(messages.map(Object.values)).toEqual([

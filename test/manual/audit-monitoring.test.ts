@@ -12,7 +12,7 @@ it('writes Prometheus rules whose runbook links lead to headings of the manual',
   for (const { annotations } of rules) {
     const [path, anchor] = annotations.runbook.split('#');
     expect(readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')).toContain(
-      `\n## ${anchor}\n`,
+      `\n### ${anchor}\n`,
     );
     expect(annotations.summary).not.toMatch(/\{(value|above|labels)\}/);
   }

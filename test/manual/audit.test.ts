@@ -10,18 +10,18 @@ it('verifies, explains, replays, proves and forks the documented example run', a
     expect(code, stdout + stderr).toBe(0);
     return stdout;
   };
-  expect(await succeeds('Auditing')).toContain('attempt 1 committed as');
+  expect(await succeeds('Ledger, backups and retention')).toContain('attempt 1 committed as');
   const against = await project.run(
     'skein verify --all --checkpoint > ../saved.txt; skein verify --all --against ../saved.txt',
   );
   expect(JSON.parse(against.stdout)).toMatchObject({ sound: true });
-  expect(JSON.parse(await succeeds('Verify only what is new'))).toMatchObject({
-    sound: true,
-    partial: true,
-  });
+  const continued = await project.run(
+    'skein verify --all --since ../saved.txt --checkpoint > ../later.txt; skein verify --all --since ../later.txt',
+  );
+  expect(JSON.parse(continued.stdout)).toMatchObject({ sound: true, partial: true });
 
-  await succeeds('Prove one entry');
-  project.write(blocksOf('docs/reference/ledger.md'));
+  expect((await project.run('skein verify 1 --proof 3 > ../proof.json')).code).toBe(0);
+  project.write(page);
   const proven = await project.run('node check-proof.mjs ../proof.json .skein/runs/1/host.pub');
   expect(proven.stdout).toMatch(/^entry 3 is in the log/);
 

@@ -1,4 +1,4 @@
-/** The examples of json-output.md, skein-yaml.md, mcp.md, a2a.md and troubleshooting.md. */
+/** The examples of json-output.md, skein-yaml.md, http-api.md and troubleshooting.md. */
 import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { globSync, readFileSync } from 'node:fs';
@@ -27,9 +27,9 @@ test('json-output.md: a run prints its summary and events, and a usage error pri
 });
 
 test('json-output.md lists every event type', () => {
-  const table = textOf('docs/reference/json-output.md').split('| `type` |')[1].split('\n\n')[0];
+  const list = textOf('docs/reference/json-output.md').split('Its `type` is')[1].split('\n')[0];
   for (const { properties } of RunEvent.anyOf) {
-    expect(table).toContain(`\`${properties.type.const}\``);
+    expect(list).toContain(`\`${properties.type.const}\``);
   }
 });
 
@@ -69,31 +69,42 @@ test('the documented default limits are those of a run', async () => {
   ]);
 });
 
-test('mcp.md: the configuration starts a server with the documented tools and arguments', async () => {
-  const page = blocksOf('docs/reference/mcp.md');
+test('http-api.md: the MCP configuration starts a server with the documented tools and arguments', async () => {
+  const page = blocksOf('docs/reference/http-api.md#mcp');
   const { command, args } = JSON.parse(blockOf(page, { file: '.mcp.json' }).text).mcpServers.skein;
-  const withRuns = JSON.parse(blockOf(page, { heading: 'Let the client start runs' }).text);
   expect(parseFlags(args[0], args.slice(1), COMMANDS.mcp.flags, 0).ok).toBe(true);
   const { directory, env } = repository();
   const client = new Client({ name: 'test', version: '1' });
   // Listing tools starts no agent.
-  await client.connect(new StdioClientTransport({ command, args: withRuns, cwd: directory, env }));
+  await client.connect(new StdioClientTransport({ command, args, cwd: directory, env }));
   const { tools } = await client.listTools();
   await client.close();
   expect(tools.at(-1).name).toBe('run');
   for (const { name, inputSchema } of tools) {
-    const names = Object.keys(inputSchema.properties).map((argument) => ` \`${argument}\``);
-    expect(textOf('docs/reference/mcp.md')).toContain(`| \`${name}\` |${names.join(',')} |`);
+    const names = Object.keys(inputSchema.properties);
+    expect(textOf('docs/reference/http-api.md')).toContain(`\`${name}(${names.join(', ')})\``);
   }
 });
 
-test('a2a.md: a client sends a task and receives the patch', async () => {
-  const page = blocksOf('docs/reference/a2a.md');
-  const project = repository();
+const A2A_CLIENT = `const message = { messageId: crypto.randomUUID(), role: 'ROLE_USER', parts: [{ text: 'Add a greeting' }] };
+const response = await fetch(process.env.A2A_URL ?? '', {
+  method: 'POST',
+  headers: { 'Content-Type': 'application/json', 'A2A-Version': '1.0', Authorization: \`Bearer \${process.env.A2A_TOKEN}\` },
+  body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'SendMessage', params: { message } }),
+});
+const { task } = (await response.json()).result;
+console.log(task.status.state);
+console.log(task.artifacts[0].parts[0].text); // the patch
+`;
+
+test('an A2A client sends a task and receives the patch', async () => {
+  const project = scratchProject({ git: true, files: { 'send.ts': A2A_CLIENT } });
   // Empty counts as unset.
-  const server = project.start(blockOf(page, { language: 'sh' }), { env: { SKEIN_A2A_TOKEN: '' } });
+  const server = project.start("skein a2a --agent 'sh:echo hello > greeting.txt'", {
+    env: { SKEIN_A2A_TOKEN: '' },
+  });
   const [, A2A_URL, A2A_TOKEN] = await server.waitFor(/"url": "(.+)",\s+"token": "(.*)"/);
-  const { stdout, stderr } = await project.run(blockOf(page, { file: 'send.ts' }), {
+  const { stdout, stderr } = await project.run('node send.ts', {
     env: { A2A_URL, A2A_TOKEN },
   });
   await server.stop();

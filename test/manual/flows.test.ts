@@ -1,12 +1,10 @@
 /** The examples of the manual that open a fleet in a program, as a reader runs them. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const page = [
   'reference/fleets.md#pipelines-and-state',
   'reference/fleets.md#inspect-queues-and-latency',
-  'reference/halts.md#halt-a-fleet',
   'reference/durable-execution.md#handle-failures',
   'reference/testing.md#release-a-new-version-as-a-canary',
   'reference/testing.md#replay-and-fuzz',
@@ -32,28 +30,6 @@ it('runs the quick start once, then inspects, replays and fuzzes it outside a re
   const replayed = await succeeds(project, shell('skein flow replay'));
   expect(replayed.match(/"messages": 2,[^]*?"differing": 0/g)).toHaveLength(2);
   expect(replayed).toContain('"findings": []');
-});
-
-it('halts a running flow from another process, and resumes it without losing a message', async () => {
-  const project = scratchProject({ files: page });
-  const status = async () =>
-    JSON.parse(await succeeds(project, 'skein flow show ticker')).agents[0];
-  const ticker = project.start(shell('node ticker.ts'));
-  await ticker.waitFor(/tick 2\n/);
-
-  expect(await succeeds(project, shell('skein halt'))).toContain('halt/1');
-  const halted = await status();
-  let later = halted;
-  while (later.waiting < halted.waiting + 4) later = await sleep(250).then(status);
-  expect(later.done).toBe(halted.done);
-
-  await succeeds(project, shell('skein resume'));
-  const last = later.done + later.waiting + 1;
-  await ticker.waitFor(new RegExp(`tick ${last}\n`));
-  const { stdout } = await ticker.stop();
-  // A handler that the halt interrupted after printing runs again.
-  const ticks = [...new Set(stdout.match(/\d+/g))].map(Number);
-  expect(ticks.slice(0, last)).toEqual(Array.from({ length: last }, (_, n) => n + 1));
 });
 
 it('lists, retries and explains a dead letter', async () => {

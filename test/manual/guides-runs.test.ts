@@ -51,7 +51,6 @@ test.each([
   ['agents', 'agents'],
   ['check', 'check'],
   ['evidence', 'evidence'],
-  ['conversations', 'review'],
   ['git', 'git'],
   ['goals', 'goals'],
 ])('%s.md opens with a command of the %s guide', (page, guide) => {

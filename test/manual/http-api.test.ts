@@ -3,9 +3,13 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { documentOf, jsonLines } from '../features/fleet/running-fleets.ts';
-import { blockOf, blocksOf, scratchProject } from './examples.ts';
+import { scratchProject } from './examples.ts';
 
-const event = blockOf(blocksOf('docs/reference/http-api.md'), { containing: 'ce-type' }).text;
+const CLOUD_EVENT = `curl -sS http://127.0.0.1:4100/api/v1/fleets/hello/events \
+  -H "Authorization: Bearer $(cat .skein/api.token)" \
+  -H 'Content-Type: application/json' \
+  -H 'ce-specversion: 1.0' -H 'ce-type: greet' -H 'ce-source: /signup' -H 'ce-id: 42' \
+  -d '{"name":"Grace"}'`;
 const FLEET = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
 const Greet = defineContract('greet', Type.Object({ name: Type.String() }), { result: Type.String() });
 export default fleet({ name: 'hello', agents: [agent('greeter', { offers: [Greet] }, ({ name }) => 'Hello, ' + name + '!')] });`;
@@ -20,7 +24,7 @@ describe.skipIf(spawnSync('curl', ['--version']).status !== 0)('with curl, the H
     const curl = (command) => documentOf(project, command.replace('http://127.0.0.1:4100', origin));
     const { id } = await curl(SEND);
     expect(await curl(SEND)).toMatchObject({ id });
-    expect((await curl(event)).ids).toHaveLength(1);
+    expect((await curl(CLOUD_EVENT)).ids).toHaveLength(1);
     expect((await fetch(`${origin}/readyz`)).status).toBe(200);
 
     const elsewhere = scratchProject({ env: { SKEIN_API_TOKEN: 'sixteen-characters' } });

@@ -1,19 +1,32 @@
 import { expect, it } from 'vitest';
-import { blockOf, blocksOf, scratchProject } from './examples.ts';
+import { scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/reference/retention.md');
+const SHOP = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
+
+const Order = defineContract('shop.event.order.v1', Type.Object({ item: Type.String() }));
+const pack = agent('pack', { inputs: [Order] }, ({ item }) => console.log(\`packed \${item}\`));
+
+const app = await fleet({
+  name: 'shop',
+  agents: [pack],
+  retention: { maxAgeMs: 30 * 24 * 3_600_000 },
+}).open({ home: '.skein' });
+await app.send(Order, { item: 'tea' }, 'order-1');
+await app.settled();
+await app.close();
+`;
+const PRUNE =
+  'skein prune --older-than 30d --dry-run; skein prune shop --older-than 30d; skein verify shop';
 
 it('explains, backs up, prunes, verifies and restores a flow outside git', async () => {
-  const project = scratchProject({ files: page });
+  const project = scratchProject({ files: { 'shop.ts': SHOP } });
   const succeeds = async (example): Promise<string> => {
     const { code, stdout, stderr } = await project.run(example);
     expect(code, stdout + stderr).toBe(0);
     return stdout;
   };
   expect(await succeeds('node shop.ts')).toBe('packed tea\n');
-  expect(await succeeds(blockOf(page, { heading: 'Prune on request' }))).toMatch(
-    /"entries": 0[^]*"entries": 0[^]*"pruned": 0/,
-  );
+  expect(await succeeds(PRUNE)).toMatch(/"entries": 0[^]*"entries": 0[^]*"pruned": 0/);
   expect(await succeeds('skein explain order-1')).toContain('agent pack completed');
   const restore =
     'skein backup ../shop.backup --home .skein; skein restore ../shop.backup --home ../restored';

@@ -380,7 +380,7 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
 
     it("runs the manual's example of a mesh member", async () => {
       const { app, url, token } = await start();
-      const { text } = blockOf(blocksOf('docs/reference/python.md'), { file: 'sensor.py' });
+      const { text } = blockOf(blocksOf('docs/reference/http-api.md'), { file: 'sensor.py' });
       const { lines } = run(['-u', '-c', text], {
         cwd: newHome(),
         env: { ...PYTHON_ENV, FLEET_URL: url, MEMBER_TOKEN: token },

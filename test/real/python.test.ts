@@ -11,7 +11,7 @@ import { PYTHON_PACKAGE } from '../features/fleet/external/fleets.ts';
 import { blockOf, blocksOf, scratchProject } from '../manual/examples.ts';
 
 const hasPip = spawnSync('python3', ['-m', 'pip', '-V']).status === 0;
-const page = blocksOf('docs/reference/python.md');
+const page = blocksOf('docs/reference/http-api.md#python');
 const TOKEN = 'a-token-for-this-test';
 const FLEET = `
 import { agent, defineContract, fleet, Type, worker } from 'skein/fleet';

@@ -37,10 +37,10 @@ it('resolves an alert when its metric is no longer reported', () => {
 
 it('every rule has a runbook section and an equivalent Prometheus rule', () => {
   const runbook = readFileSync(
-    new URL('../../../docs/reference/alerts.md', import.meta.url),
+    new URL('../../../docs/reference/monitoring.md', import.meta.url),
     'utf8',
   );
-  for (const { name } of ALERT_RULES) expect(runbook).toContain(`## ${name}\n`);
+  for (const { name } of ALERT_RULES) expect(runbook).toContain(`### ${name}\n`);
   const { groups } = parse(prometheusRules()) as {
     groups: { rules: { alert: string; expr: string }[] }[];
   };

@@ -37,7 +37,7 @@ export interface AlertRule {
 const ALL_AGENTS = 'flow';
 
 export const ALERT_INTERVAL: Millis = 10_000;
-export const RUNBOOK = 'docs/reference/alerts.md';
+export const RUNBOOK = 'docs/reference/monitoring.md';
 
 /**
  * The name of the alert for a failing store. A host raises this alert at once, with the store's

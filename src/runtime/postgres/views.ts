@@ -1,5 +1,5 @@
 /**
- * The SQL views documented in docs/reference/sql-views.md. This SQL is a released migration step
+ * The SQL views documented in docs/reference/monitoring.md. This SQL is a released migration step
  * and must not change. To change a view, add a new step.
  */
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';

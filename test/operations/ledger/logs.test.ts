@@ -79,10 +79,7 @@ describe('a proof of one entry', () => {
   }) => {
     await annotate('starts Node ten times');
     const script = join(top, '..', 'check-proof.mjs');
-    const page = readFileSync(
-      new URL('../../../docs/reference/ledger.md', import.meta.url),
-      'utf8',
-    );
+    const page = readFileSync(new URL('../../../docs/reference/audit.md', import.meta.url), 'utf8');
     const [, source = ''] = /```js check-proof\.mjs\n([^]*?)```/.exec(page) ?? [];
     expect(source.split('\n').length).toBeLessThanOrEqual(41);
     writeFileSync(script, source);

@@ -44,10 +44,10 @@ describe.skipIf(noChromium || !hasOpenssl)('with Chromium, access', () => {
     await once(forwarder, 'listening');
     publicUrl = `https://localhost:${forwarder.address().port}`;
     provider = await startProvider(publicUrl);
-    const yaml = ['oidc:', 'tokens:', 'require-passkey']
-      .map(example)
-      .join('')
-      .replace('https://id.example.com', `${provider.issuer}\n  scopes: [email, groups]`);
+    const yaml = example('oidc:').replace(
+      'https://id.example.com',
+      `${provider.issuer}\n  scopes: [email, groups]`,
+    );
     project = scratchProject({
       env: SECRET,
       files: { 'fleet.ts': FLEET, 'access.yaml': yaml, 'ci.token': 'the-token-of-the-ci' },

@@ -138,7 +138,7 @@ describe.skipIf(noChromium)('with Chromium, the inbox', () => {
 
   it('shows an alert with its runbook', async () => {
     await ui.goto('/inbox?kind=alert');
-    await ui.see(/Fleet lab: the budget .*alerts\.md#budget-exhausted/s, card('Alert'));
+    await ui.see(/Fleet lab: the budget .*monitoring\.md#budget-exhausted/s, card('Alert'));
     await ui.see('budget', `${card('Alert')} .markdown`);
     await ui.shot('inbox-alert');
   });

@@ -1,5 +1,5 @@
 // The commands with the OTEL_* variables and the official exporter, and the examples of
-// docs/reference/tracing.md.
+// docs/reference/monitoring.md#tracing.
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,7 +12,10 @@ import { documentOf, jsonLines } from '../running-fleets.ts';
 import { pathsOf, startCollector } from './collector.ts';
 
 const guide = blocksOf('docs/guides/monitoring.md');
-const page = [blockOf(guide, { file: 'fleet.ts' }), ...blocksOf('docs/reference/tracing.md')];
+const page = [
+  blockOf(guide, { file: 'fleet.ts' }),
+  ...blocksOf('docs/reference/monitoring.md#tracing'),
+];
 const [TRACE, PARENT] = ['4bf92f3577b34da6a3ce929d0e0e4736', '00f067aa0ba902b7'];
 const [SEND, RUN] = ['send app.event.ask.v1', 'send app.event.ask.v1 > invoke_agent answer'];
 
