@@ -69,7 +69,7 @@ console.log(`
 Notice that the first task costs the same either way: the server reads the repository map.
 Skein puts the map before the task, so later tasks pay only for their own conversation. With
 the same map after the task, each pays for it again. These tasks ran one at a time;
-docs/benchmarks/runs.md has 80 tasks, agents that take turns, evicted prefixes and retries.
+bench/docs/runs.md has 80 tasks, agents that take turns, evicted prefixes and retries.
 
 ${isMeasured ? 'Measured by llama.cpp' : 'Computed, not measured'}: ${format(mean(shared))} prompt tokens a task instead of ${format(mean(unshared))} (${format((100 * mean(shared)) / mean(unshared))} %).
 Open the picture: ${picture}`);

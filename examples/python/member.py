@@ -1,4 +1,4 @@
-"""A member of a fleet's mesh, in the standard library alone. See docs/reference/member-protocol.md.
+"""A member of a fleet's mesh, in the standard library alone. See docs/reference/mesh.md#remote-members.
 
 Usage: python3 member.py .skein/members-FLEET.path NAME
 """

@@ -1,4 +1,4 @@
-"""Generates, stores, rotates and uses the Ed25519 key of a member or a worker. See docs/reference/member-keys.md."""
+"""Generates, stores, rotates and uses the Ed25519 key of a member or a worker. See docs/reference/mesh.md#keys."""
 
 import hashlib
 import importlib.util

@@ -1,4 +1,4 @@
-"""Remote members of a fleet's mesh, for blocking and for asyncio programs. See docs/reference/member-protocol.md."""
+"""Remote members of a fleet's mesh, for blocking and for asyncio programs. See docs/reference/mesh.md#remote-members."""
 
 import asyncio
 import concurrent.futures

@@ -1,4 +1,4 @@
-"""The actions that a remote member was told to commit, stored beside its key. See docs/reference/member-protocol.md."""
+"""The actions that a remote member was told to commit, stored beside its key. See docs/reference/mesh.md#remote-members."""
 
 import asyncio
 import os

@@ -44,12 +44,12 @@ export const SECTIONS: readonly Section[] = [
       ],
       [
         'SKEIN_AGENT_MEMORY',
-        '`off` keeps coding agents from [sharing memory](../reference/memory-usage.md#coding-agents)',
+        '`off` keeps coding agents from [sharing memory](../reference/memory.md#coding-agents)',
       ],
       ['SKEIN_FAIL_ON', 'Like `--fail-on`'],
       [
         'SKEIN_NOTIFY',
-        'Shell command or webhook URL that is [told](../reference/conversations.md#get-notified) when a task needs you',
+        'Shell command or webhook URL that is [told](../reference/review.md#get-notified) when a task needs you',
       ],
       ['SKEIN_PASS_ENV', 'Comma-separated names that add to `--pass-env`'],
       ['SKEIN_MODEL_BASE_URL', 'API URL of `model:` agents without a `baseUrl`', "the provider's"],
@@ -57,7 +57,8 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Clusters',
-    introduction: 'Only the CLI reads these. See [cluster security](cluster-security.md).',
+    introduction:
+      'Only the CLI reads these. See [cluster security](cluster-operations.md#security).',
     variables: [
       ['SKEIN_STORE SKEIN_NATS SKEIN_NODE', 'Like `--store`, `--nats` and `--node`'],
       ['SKEIN_REGION_STORES', 'Space-separated values of `--region-store`'],
@@ -122,10 +123,7 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_MEMORY_NEW_KEY', 'The new passphrase for `skein memory rekey`'],
       ['SKEIN_A2A_TOKEN', 'Bearer token of `skein a2a`', 'random at each start'],
       ['<PROVIDER>_API_KEY', 'Key of a `model:` agent, unless `apiKeyEnv` names another variable'],
-      [
-        'SKEIN_MESH_SECRET',
-        'Signs the requests to [function members](mesh-actions.md#function-members)',
-      ],
+      ['SKEIN_MESH_SECRET', 'Signs the requests to [function members](mesh.md#function-members)'],
     ],
   },
   {
@@ -202,7 +200,7 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Tracing',
-    introduction: '[Tracing](tracing.md#configure-tracing) lists the other `OTEL_*` variables.',
+    introduction: '[Tracing](monitoring.md#tracing) lists the other `OTEL_*` variables.',
     variables: [
       [
         'OTEL_EXPORTER_OTLP_ENDPOINT',
@@ -255,7 +253,7 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_ATTACHMENTS', "A directory with the task's attachments, if it has any"],
       [
         'SKEIN_MCP_COMMAND',
-        'Path of a stdio MCP server with the [memory tools](../reference/memory-usage.md#coding-agents)',
+        'Path of a stdio MCP server with the [memory tools](../reference/memory.md#coding-agents)',
       ],
       ['SKEIN_MCP_CONFIG', 'Path of a JSON file that names it under `mcpServers`'],
       ['SKEIN_MEMORY_SOCKET', 'The socket through which it and `skein memory` reach the run'],
@@ -264,7 +262,7 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Set for the command agents of a fleet',
     introduction:
-      "See [External agents](../reference/external-agents.md). `SKEIN_AGENT` is the agent's name there.",
+      "See [External agents](../reference/fleets.md#external-agents). `SKEIN_AGENT` is the agent's name there.",
     variables: [
       [
         'SKEIN_CONTRACT SKEIN_MESSAGE_ID SKEIN_CORRELATION_ID',

@@ -41,7 +41,7 @@ export function metricsPage(): string {
       help.replace(/^Is (?=\d)/, ''),
     );
   return page('Metrics', 'src/core/protocol/metric-help.ts', [
-    'See [endpoints](monitoring.md#metrics-and-health-checks) and [alerts](alerts.md). Counters end in `_total`. Each `p95` covers the last interval, as do its `p50` and `p99`.',
+    'See [endpoints](monitoring.md#metrics-and-health-checks) and [alerts](monitoring.md#alerts). Counters end in `_total`. Each `p95` covers the last interval, as do its `p50` and `p99`.',
     ...SECTIONS.flatMap((section) => [
       `## ${section.title}`,
       ...(section.note === undefined ? [] : [section.note]),

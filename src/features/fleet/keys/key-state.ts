@@ -1,6 +1,6 @@
 /**
  * The contents of the key registry, and its rules: which key may use which name, and what
- * registering, rotating and revoking change. docs/reference/member-keys.md states them. Does no
+ * registering, rotating and revoking change. docs/reference/mesh.md#keys states them. Does no
  * I/O.
  */
 import { type Json, SkeinError } from '../../../core/kernel/index.ts';

@@ -518,7 +518,7 @@ export const FLEET: Commands = {
       ['skein schedules list digest', 'Find schedules'],
       ['skein schedules pause digest --user ann', "Pause a user's schedule"],
     ],
-    guide: 'reference/fleets.md#operating-schedules',
+    guide: 'reference/fleets.md#schedules',
     load: async () => (await import('../fleet/commands/schedules.ts')).schedulesCommand,
   },
   soak: {

@@ -169,7 +169,7 @@ export const MESH: Commands = {
     flags: { 'dry-run': { type: 'boolean', help: 'Show the plan without applying it' }, ...FLEET },
     commonFlags: ['dry-run', 'fleet'],
     examples: [['skein heal gateway@node1', 'Invite a quarantined member again']],
-    guide: 'reference/mesh-resilience.md',
+    guide: 'reference/mesh.md#health-and-quarantine',
     load: async () => (await import('../mesh/commands/heal.ts')).healCommand,
   },
   top: {
@@ -182,7 +182,7 @@ export const MESH: Commands = {
     flags: { once: { type: 'boolean', help: 'Print one snapshot and exit' }, ...FLEET },
     commonFlags: ['once', 'fleet'],
     examples: [['skein top', 'Watch until Ctrl-C']],
-    guide: 'reference/mesh-operations.md',
+    guide: 'reference/mesh.md',
     load: async () => (await import('../mesh/commands/top.ts')).topCommand,
   },
 };

@@ -273,7 +273,7 @@ export const RUNNING: Commands = {
       ['skein context 12 parser', 'Show what one task of run 12 receives'],
       ['skein context --prefix', 'Show the repository map of the newest run'],
     ],
-    guide: 'reference/agents.md#context-and-prompt-caching',
+    guide: 'reference/agents.md#context',
     load: async () => (await import('../run/commands/context.ts')).contextCommand,
   },
   task: {
@@ -629,7 +629,7 @@ export const REVIEW: Commands = {
       ['skein open parser --shell', 'Finish a task by hand'],
       ["skein open -m 'Add tags' --agent claude", 'Work on a new task with Claude Code'],
     ],
-    guide: 'reference/conversations.md#edit-the-work-yourself',
+    guide: 'reference/review.md#edit-the-work-yourself',
     load: async () => (await import('../run/commands/open.ts')).openCommand,
   },
   land: {
@@ -877,7 +877,7 @@ export const INSPECT: Commands = {
       ['skein agents', 'Compare the agents'],
       ['skein agents show claude', 'See where a score comes from'],
     ],
-    guide: 'reference/routing.md#compare-agents-by-reputation',
+    guide: 'reference/agents.md#reputation',
     load: async () => (await import('../run/commands/agents.ts')).agentsCommand,
   },
   skills: {
@@ -906,7 +906,7 @@ export const INSPECT: Commands = {
       ['skein skills', 'List the proposals'],
       ['skein skills accept avoid-missing --dir .claude/skills', 'Accept one for Claude Code'],
     ],
-    guide: 'reference/routing.md#turn-recurring-failures-into-skills',
+    guide: 'reference/agents.md#turn-recurring-failures-into-skills',
     load: async () => (await import('../run/commands/skills.ts')).skillsCommand,
   },
   explain: {

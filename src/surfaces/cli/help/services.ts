@@ -455,7 +455,7 @@ export const MEMORY_AND_FLOWS: Commands = {
     examples: [
       ['skein contracts check old.json new.json', 'Check whether a schema change is compatible'],
     ],
-    guide: 'reference/contracts.md',
+    guide: 'reference/fleets.md#contracts',
     load: async () => (await import('../commands/contracts.ts')).contractsCommand,
   },
   simulate: {
@@ -580,7 +580,7 @@ export const INTEGRATIONS: Commands = {
       ],
       ['skein mcp --fleet shop', 'Also offer the contracts of the running fleet shop'],
     ],
-    guide: 'reference/mcp.md',
+    guide: 'reference/http-api.md#mcp',
     load: async () => (await import('../commands/mcp.ts')).mcpCommand,
   },
   a2a: {
@@ -613,7 +613,7 @@ export const INTEGRATIONS: Commands = {
       ['skein a2a --agent claude --max-cost 5 --listen 4100', 'Accept tasks on port 4100'],
       ['skein a2a --fleet shop', 'Offer the contracts of the running fleet shop as skills'],
     ],
-    guide: 'reference/a2a.md',
+    guide: 'reference/http-api.md#a2a',
     load: async () => (await import('../commands/a2a.ts')).a2aCommand,
   },
   models: {
