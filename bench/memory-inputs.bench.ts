@@ -52,7 +52,7 @@ class Stopwatch {
 }
 
 /**
- * What happens to three hosts in some weeks. The room of each is watched, whatever the others do.
+ * What happens to three hosts in some weeks. The actor of each is watched, whatever the others do.
  */
 async function runWorkload(
   crypto: Crypto,
@@ -153,7 +153,7 @@ async function runWorkload(
       .slice(i, i + 100)
       .map((id) => ({ ...said, id, confidence: 500, at: a.now, why: 'it has the words' }));
     if (!memory.RecalledEvent.check({ found, gaps: [] })) {
-      throw new Error('the room takes this for no answer');
+      throw new Error('the actor takes this for no answer');
     }
     for (const key of b.performed.keys()) {
       b.finish(key, { status: 'done', value: { found, gaps: [] } });

@@ -65,7 +65,7 @@ export function readDeadLetterRecords(store: string): readonly host.DeadLetter[]
  * `readDeadLetterRecords`.
  */
 export function queryHostRecords(store: string, query: RecordQuery): readonly Json[] {
-  return queryStore(store, [{ room: host.HOST_ACTOR, ...query }])[0]!.map(parseStored);
+  return queryStore(store, [{ actor: host.HOST_ACTOR, ...query }])[0]!.map(parseStored);
 }
 
 /**
@@ -216,7 +216,7 @@ export async function retryOrDropLetters(
   try {
     await changeStoredRecords(
       store,
-      { room: host.HOST_ACTOR, table: host.DEAD_TABLE, keys: rest },
+      { actor: host.HOST_ACTOR, table: host.DEAD_TABLE, keys: rest },
       (records) =>
         records.flatMap((record) => {
           const letter = parseStored(record) as unknown as host.DeadLetter;

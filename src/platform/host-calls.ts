@@ -161,13 +161,13 @@ export class HostCalls {
   }
 
   /**
-   * Passes requests from running activities, such as a handler's step results, to the actor `room`.
+   * Passes requests from running activities, such as a handler's step results, to the actor `actor`.
    * Resolves once the actor has durably handled them. The requests are not copied, so the caller
    * must not modify them afterwards.
    */
-  submit(room: string, requests: readonly LocalRequest[]): Promise<unknown> {
+  submit(actor: string, requests: readonly LocalRequest[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      checkArgument('submit', 'room', room, is.string);
+      checkArgument('submit', 'actor', actor, is.string);
       checkArgument('submit', 'requests', requests, aRequestList);
       try {
         // Checked here, because an exception inside the actor would make the host reload.
@@ -178,7 +178,7 @@ export class HostCalls {
           { cause },
         );
       }
-      const submission = { number: (this.#submissions += 1), room, requests };
+      const submission = { number: (this.#submissions += 1), actor, requests };
       this.#deliverWithRetries(
         'a request of a handler',
         (acknowledge) => this.#host.submit(submission, acknowledge),

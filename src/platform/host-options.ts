@@ -11,28 +11,20 @@ import {
   type OptionRules,
   SkeinError,
 } from '../core/kernel/index.ts';
-import type {
-  Bus,
-  Gate,
-  Membership,
-  NatsPlace,
-  Permit,
-  RecordWrite,
-  Actor,
-  Store,
-  Telemetry,
-} from '../core/ports/index.ts';
+import type { Bus, Gate, Membership, NatsPlace, Actor, Telemetry } from '../core/ports/index.ts';
 import { aContract, type Contract, type Envelope, type Refusal } from '../core/protocol/index.ts';
-import type {
-  ActivitiesOptions,
-  HaltRegister,
-  MachineBus,
-  SqliteStore,
-} from '../runtime/embedded/index.ts';
+import type { HaltRegister, MachineBus } from '../runtime/embedded/index.ts';
 import { retentionRule, type Retention } from '../runtime/embedded/store/pruning/retention.ts';
 import type { HostBackend } from './host-backend.ts';
 import type { HostCommands } from './host-commands.ts';
 import type { OpenHost } from './host-handle.ts';
+import type {
+  ActivitiesOptions,
+  Permit,
+  RecordWrite,
+  SqliteStore,
+  Store,
+} from './public-shapes.ts';
 import type { Problem } from './types.ts';
 
 /** Options of {@link openHost}. */
@@ -238,7 +230,7 @@ function knownActivityOptions(given: object): object {
   );
 }
 
-const RULES: OptionRules<HostOptions> = {
+export const HOST_RULES: OptionRules<HostOptions> = {
   realm: is.anything, // `openHost` checks `realm`, `name` and `rooms` itself
   name: is.anything,
   rooms: is.anything,
@@ -286,15 +278,15 @@ const RULES: OptionRules<HostOptions> = {
  *
  * @throws InvalidOptionError
  */
-export function checkedHostOptions(given: HostOptions): HostOptions {
+export function checkedHostOptions<T extends object>(given: T, rules: OptionRules<T>): T {
   const options = withoutNulls(given, ['policy']);
-  checkOptions<HostOptions>('openHost', options, RULES);
+  checkOptions<T>('openHost', options, rules);
   return Object.fromEntries(
     Object.entries(options).map(([key, value]) => [
       key,
       Array.isArray(value) ? [...(value as unknown[])] : value,
     ]),
-  ) as unknown as HostOptions;
+  ) as unknown as T;
 }
 
 /**

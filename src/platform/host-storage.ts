@@ -24,20 +24,21 @@ import {
 } from '../runtime/embedded/store/sealed-store.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 import { isEncrypted } from '../runtime/embedded/store/encryption.ts';
-import { CannotStart, type HostOptions } from './host-options.ts';
+import type { HostConfig } from './host-config.ts';
+import { CannotStart } from './host-options.ts';
 
 export class HostStorage {
   readonly directory: string;
   /** The path of the local store. */
   readonly path: string;
   readonly isJournaled: boolean;
-  readonly #options: HostOptions;
+  readonly #options: HostConfig;
   readonly #home: string;
   readonly #id: string;
   readonly #keys: SegmentKeys | null;
 
   /** Creates the host's directory, and checks the passphrase. */
-  constructor(options: HostOptions, home: string, id: string) {
+  constructor(options: HostConfig, home: string, id: string) {
     this.#options = options;
     this.#home = home;
     this.#id = id;
@@ -57,7 +58,7 @@ export class HostStorage {
     );
   }
 
-  createStore(): SqliteStore | ReturnType<NonNullable<HostOptions['backend']>['store']> {
+  createStore(): SqliteStore | ReturnType<NonNullable<HostConfig['backend']>['store']> {
     const options = this.#options;
     const { realm, name, backend } = options;
     const { path, isJournaled } = this;

@@ -75,9 +75,11 @@ import { type HostCommands, serveCommands } from './host-commands.ts';
 import {
   CannotStart,
   checkedHostOptions,
+  HOST_RULES,
   type HostOptions,
   type HostRule,
 } from './host-options.ts';
+import { CONFIG_RULES, type HostConfig, toHostConfig } from './host-config.ts';
 import { openActiveGate } from './policy/gate.ts';
 import type { OpenHost } from './host-handle.ts';
 import { AgentOwnership } from './agent-ownership.ts';
@@ -91,10 +93,10 @@ const INBOX_FULL_RETRY_MS = 1; // how long the bus pauses delivery when the host
 
 /** What to close, in reverse order, when the host closes or fails to open. */
 type Cleanups = (() => unknown)[];
-type HaltRecord = NonNullable<HostOptions['halts']>;
+type HaltRecord = NonNullable<HostConfig['halts']>;
 
 export { CannotStart };
-export type { HostOptions, HostRule, OpenHost };
+export type { HostConfig, HostOptions, HostRule, OpenHost };
 
 /**
  * The audience that reaches every host of a realm. Only for ephemeral messages: a durable message
@@ -132,13 +134,22 @@ export function allHosts(realm: string): string {
  * ```
  */
 export async function openHost(options: HostOptions): Promise<OpenHost> {
-  const hostOptions = checkedHostOptions(options);
-  checkRequired(hostOptions);
-  const reporting = createReporting(hostOptions);
+  const checked = checkedHostOptions(options, HOST_RULES);
+  checkIdentity(checked);
+  checkArgument('openHost', 'rooms', checked.rooms, is.listOf(is.function));
+  return startHost(toHostConfig(checked));
+}
+
+/** `openHost` for Skein's own features, without the translation of public names. */
+export async function startHost(config: HostConfig): Promise<OpenHost> {
+  // The features pass on some of their users' options unchecked.
+  const options = checkedHostOptions(config, CONFIG_RULES);
+  checkIdentity(options);
+  const reporting = createReporting(options);
 
   const cleanups: Cleanups = [];
   try {
-    return await inEmptyContext(() => assembleHost(hostOptions, reporting, cleanups));
+    return await inEmptyContext(() => assembleHost(options, reporting, cleanups));
   } catch (error) {
     await closeAll(cleanups);
     const { code } = (error ?? {}) as NodeJS.ErrnoException;
@@ -152,7 +163,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
 }
 
 /** Where a host reports to: the caller's callbacks, and the metrics. */
-interface Reporting extends Required<Pick<HostOptions, 'onCommitted' | 'onAlert' | 'onFailed'>> {
+interface Reporting extends Required<Pick<HostConfig, 'onCommitted' | 'onAlert' | 'onFailed'>> {
   /** Names the host in warnings and errors. */
   readonly owner: string;
   readonly metrics: Metrics;
@@ -161,7 +172,7 @@ interface Reporting extends Required<Pick<HostOptions, 'onCommitted' | 'onAlert'
 
 /** What the steps of opening a host share: its identity and local resources. */
 interface HostContext {
-  readonly options: HostOptions;
+  readonly options: HostConfig;
   readonly reporting: Reporting;
   readonly cleanups: Cleanups;
   readonly home: string;
@@ -190,13 +201,13 @@ type ActorMethods = Pick<OpenHost, 'address' | 'say' | 'ask' | 'read'>;
 
 /** Opens the parts of a host in order. If it rejects, the caller runs `cleanups`. */
 async function assembleHost(
-  options: HostOptions,
+  options: HostConfig,
   reporting: Reporting,
   cleanups: Cleanups,
 ): Promise<OpenHost> {
   // A backend, such as a cluster's PostgreSQL database, replaces the host's local SQLite store and
   // blobs.
-  const { realm, name, rooms, backend } = options;
+  const { realm, name, backend } = options;
   // Loads the schema validator now, so that the first message does not wait for it.
   validatorLibrary();
 
@@ -251,7 +262,7 @@ async function assembleHost(
   ({ incarnation } = host);
   reportUndelivered = (envelope, refusal) => host.undelivered(envelope, refusal);
   member?.members.follow((fact) => host.learnKey(fact));
-  const actors = rooms.map((make) => make().name);
+  const actors = options.actors.map((make) => make().name);
   // Apply and acknowledge halts. A caller that supplies its own halt record does that itself.
   if (options.halts === undefined) watchHalts(context, parts, actors);
 
@@ -281,7 +292,7 @@ async function closeAll(cleanups: Cleanups): Promise<void> {
   for (const close of cleanups.splice(0).toReversed()) await close();
 }
 
-function checkRequired({ realm, name, rooms }: HostOptions): void {
+function checkIdentity({ realm, name }: Pick<HostConfig, 'realm' | 'name'>): void {
   // JavaScript callers can omit these unnoticed, and the host would then fail much later with an
   // obscure error.
   if (!isToken(realm) || typeof name !== 'string' || name === '') {
@@ -289,10 +300,9 @@ function checkRequired({ realm, name, rooms }: HostOptions): void {
       `a host needs a name, and a realm of 1 to 64 letters, digits, _ or -; it got the name ${describeValue(name)} and the realm ${describeValue(realm)}`,
     );
   }
-  checkArgument('openHost', 'rooms', rooms, is.listOf(is.function));
 }
 
-function createReporting(options: HostOptions): Reporting {
+function createReporting(options: HostConfig): Reporting {
   const owner = `host ${options.realm}/${options.name}`;
   // `guarded` wraps a user's callback, so that its errors become warnings instead of reaching the
   // host.
@@ -309,7 +319,7 @@ function createReporting(options: HostOptions): Reporting {
 }
 
 /** Returns the given state directory, or creates a temporary one. */
-function chooseHome(options: HostOptions, cleanups: Cleanups): string {
+function chooseHome(options: HostConfig, cleanups: Cleanups): string {
   if (
     options.nats !== undefined &&
     (options.home === undefined || options.peers === 'none' || options.bus !== undefined)
@@ -326,7 +336,7 @@ function chooseHome(options: HostOptions, cleanups: Cleanups): string {
 }
 
 function openHaltRecord(
-  options: HostOptions,
+  options: HostConfig,
   home: string,
   id: string,
   cleanups: Cleanups,
@@ -348,14 +358,14 @@ function openHaltRecord(
   return { halts, automaticHalts };
 }
 
-function hasPeers(options: HostOptions): boolean {
+function hasPeers(options: HostConfig): boolean {
   const peers =
     options.peers ?? (options.home === undefined || options.bus !== undefined ? 'none' : 'machine');
   return peers !== 'none';
 }
 
-function listContracts({ rooms, contracts = [] }: HostOptions): Contract[] {
-  return [...rooms.flatMap((make) => make().contracts), ...contracts];
+function listContracts({ actors, contracts = [] }: HostConfig): Contract[] {
+  return [...actors.flatMap((make) => make().contracts), ...contracts];
 }
 
 function joinRealm(
@@ -476,17 +486,17 @@ function createActivities({ options, storage, clock }: HostContext): CoreOptions
 
 /** The options of the core `Host` that depend on none of its ports. */
 function hostSettings(
-  options: HostOptions,
+  options: HostConfig,
   id: string,
 ): Omit<
   CoreOptions,
   'store' | 'clock' | 'bus' | 'activities' | 'telemetry' | 'onCommitted' | 'onFailed'
 > {
-  const { realm, rooms } = options;
+  const { realm, actors } = options;
   return {
     realm,
     host: id,
-    rooms,
+    actors,
     permit: guardedPermit(options),
     ...(options.idempotencyKeysMax === undefined
       ? {}
@@ -556,7 +566,7 @@ function countUnacknowledged(halts: HaltRecord): number {
 }
 
 function startRetention(
-  options: HostOptions,
+  options: HostConfig,
   host: Host,
   home: string,
   path: string,
@@ -734,7 +744,7 @@ function teeTelemetry(own: Telemetry, given: Telemetry | undefined, owner: strin
   };
 }
 
-function guardedPermit({ permit }: HostOptions): Permit {
+function guardedPermit({ permit }: HostConfig): Permit {
   if (permit === undefined) return () => null;
   return (request) => {
     try {
@@ -750,7 +760,7 @@ function guardedPermit({ permit }: HostOptions): Permit {
  * active policy.
  */
 function buildGate(
-  options: HostOptions,
+  options: HostConfig,
   files: PolicyFiles,
   address: string,
   onViolation: (seen: Observed) => void,

@@ -67,7 +67,7 @@ export async function openSurfaceRecords(
       before: new Map(opened.records.map(({ key, value }) => [key, JSON.parse(value) as Json])),
       put: (key, value) => {
         const write = {
-          room: name,
+          actor: name,
           table: 'record',
           key,
           version: RECORD_VERSION,

@@ -81,7 +81,7 @@ async function machine(name: string, ...flags: string[]): Promise<Machine> {
   await new Promise((resolve) => child.stdout.once('data', resolve));
   const effects: number[] = [];
   let fence = 0;
-  const room: Actor = {
+  const actor: Actor = {
     name: 'pulse',
     recordVersion: 1,
     contracts: [Note],
@@ -106,7 +106,7 @@ async function machine(name: string, ...flags: string[]): Promise<Machine> {
     name,
     home,
     peers: 'none',
-    rooms: [() => room],
+    rooms: [() => actor],
     rules: [{ kind: 'effect', name: 'beat' }],
     activities: { table: { beat } },
   });

@@ -1,5 +1,5 @@
 /**
- * A run that an earlier version recorded: its ledger names no rules, and its room wrote other
+ * A run that an earlier version recorded: its ledger names no rules, and its actor wrote other
  * records.
  */
 import { beforeAll, expect, it, vi } from 'vitest';

@@ -213,7 +213,7 @@ export interface DeadIndexEntry {
 export const DEAD_MARK_TABLE: TableOf<'dead-mark', DeadMark> = 'dead-mark';
 /**
  * `retry`: the letter has the field `retry`. Otherwise the letter is deleted, and its actor has yet
- * to release what it kept.
+ * to release what it kept. The stored field `room` names that actor.
  */
 export type DeadMark = 'retry' | { readonly room: string; readonly message: MessageRoute };
 /** The fields of a message from which its actor can tell which of its records the message needs. */
@@ -268,7 +268,7 @@ export interface DeadLetter extends Diagnosis {
    * host.
    */
   readonly kind: 'in' | 'own' | 'out' | 'timer';
-  /** The actor that failed to handle it, or that sent it. */
+  /** The actor that failed to handle it, or that sent it. Stored and shown as `room`. */
   readonly room: string;
   /** The message's contract, or '' for a timer. */
   readonly type: string;

@@ -26,7 +26,7 @@ import {
 } from './field-schemas.ts';
 import type { Metadata, MetadataFilter } from './memory-metadata.ts';
 
-export const MEMORY_ROOM = 'memory';
+export const MEMORY_ACTOR = 'memory';
 export { WHO_CHARS_MAX } from './field-schemas.ts';
 // A memory is at most a few pages; longer content belongs in a file.
 export const TEXT_CHARS_MAX = 16_384;

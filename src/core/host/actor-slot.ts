@@ -8,7 +8,7 @@ import type { Batch } from './batch.ts';
 import { Collector } from './collector.ts';
 
 export class ActorSlot {
-  readonly room: Actor<ColdActorInput | LocalInput>;
+  readonly actor: Actor<ColdActorInput | LocalInput>;
   readonly #context: { -readonly [K in keyof Context]: Context[K] };
   readonly #collector: Collector;
   readonly #journaled: boolean;
@@ -29,7 +29,7 @@ export class ActorSlot {
     };
     const generateId = journaled ? nextRecordedId : nextId;
 
-    this.room = actor;
+    this.actor = actor;
     this.#context = {
       now: 0,
       random: identity.random,
@@ -43,7 +43,7 @@ export class ActorSlot {
   }
 
   load(records: Iterable<StoredRecord>, now: Millis, batch: Batch): void {
-    this.room.load(records, now, this.#collector.begin(batch, null, now, true));
+    this.actor.load(records, now, this.#collector.begin(batch, null, now, true));
     this.#collector.end();
   }
 
@@ -60,7 +60,7 @@ export class ActorSlot {
     if (this.#journaled) this.#ids = [];
     this.#context.now = now;
     this.#context.causation = causation;
-    this.room.handle(input, this.#context, this.#collector.begin(batch, causation, now, false));
+    this.actor.handle(input, this.#context, this.#collector.begin(batch, causation, now, false));
     this.#collector.end();
     return this.#journaled ? this.#ids : null;
   }

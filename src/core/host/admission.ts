@@ -22,10 +22,10 @@ import { SKEW } from './dedupe.ts';
 import type { HaltRecords } from './halt-records.ts';
 import type { HostOptions } from './options.ts';
 
-/** A contract, and the actor (`room`) that handles its messages. */
+/** A contract, and the actor that handles its messages. */
 export interface Target {
   readonly contract: Contract;
-  readonly room: string;
+  readonly actor: string;
   /** The name of the metric for the time from sending a message until its handling is durable. */
   readonly durableMs: string;
 }
@@ -35,7 +35,7 @@ export interface Target {
  * unknown and gets no reply.
  */
 export type Admitted =
-  | { readonly ok: true; readonly envelope: Envelope; readonly room: string }
+  | { readonly ok: true; readonly envelope: Envelope; readonly actor: string }
   | { readonly ok: false; readonly refusal: Refusal; readonly authentic: boolean };
 
 export type Gated =
@@ -80,9 +80,9 @@ export class Admission {
     this.#rereadHalts = rereadHalts;
   }
 
-  register(contract: Contract, room: string): void {
+  register(contract: Contract, actor: string): void {
     const durableMs = `skein_host_durable_ms{contract="${contract.type}"}`;
-    this.#targets.set(contract.type, { contract, room, durableMs });
+    this.#targets.set(contract.type, { contract, actor, durableMs });
     this.#lastType = '';
     this.#lastTarget = undefined;
   }
@@ -130,7 +130,7 @@ export class Admission {
 
     const timeRefusal = outOfTime(envelope, now);
     if (timeRefusal !== null) return { ok: false, refusal: timeRefusal, authentic: true };
-    const { contract, room } = target;
+    const { contract, actor } = target;
     if (envelope.ttl < contract.ttlMin || envelope.ttl > contract.ttlMax) {
       return rejected(
         'invalid',
@@ -147,7 +147,9 @@ export class Admission {
         );
       }
       const projected = projectMessage(contract, envelope.data);
-      if (projected.ok) return { ok: true, envelope: { ...envelope, data: projected.value }, room };
+      if (projected.ok) {
+        return { ok: true, envelope: { ...envelope, data: projected.value }, actor };
+      }
       const hashPrefix = envelope.dataschema.slice(0, 12);
       return rejected(
         'invalid',
@@ -155,7 +157,7 @@ export class Admission {
       );
     }
 
-    if (contract.check(envelope.data)) return { ok: true, envelope, room };
+    if (contract.check(envelope.data)) return { ok: true, envelope, actor };
     return rejected(
       'invalid',
       `${envelope.type} does not match its contract: ${contract.explain(envelope.data).join('; ')}`,

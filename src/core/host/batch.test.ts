@@ -18,14 +18,14 @@ it('serializing an activity request with a pre-serialized payload gives the same
     scopes: fc.option(fc.array(text), { nil: undefined }),
     reduces: fc.constantFrom(true, undefined),
     causation: fc.option(text),
-    room: text,
+    actor: text,
     key: text,
     idempotencyKey: text,
   });
   fc.assert(
     fc.property(requests, (request) => {
       expect(canonicalRequest(request as never, canonicalJson(request.payload))).toBe(
-        canonicalJson({ ...request }),
+        canonicalJson({ ...request, actor: undefined, room: request.actor }),
       );
     }),
   );
@@ -99,9 +99,9 @@ it('a batch keeps the last write of each record, in the order of first writes', 
       (all) => {
         const writes = new Writes();
         const last = new Map<string, object>();
-        for (const [room, table, key, value] of all) {
-          writes.set(room, 1, table, key, value);
-          last.set(`${room}/${table}/${key}`, { room, table, key, version: 1, value });
+        for (const [actor, table, key, value] of all) {
+          writes.set(actor, 1, table, key, value);
+          last.set(`${actor}/${table}/${key}`, { actor, table, key, version: 1, value });
         }
         expect(writes.list).toEqual([...last.values()]);
       },

@@ -27,7 +27,7 @@ const LINEAR_SEARCH_MAX = 8; // up to this many writes are searched linearly; mo
 export type ActivityOrder =
   | {
       readonly kind: 'perform';
-      readonly room: string;
+      readonly actor: string;
       readonly key: string;
       /** The activity's key within the host, `<actor>/<key>`. */
       readonly at: string;
@@ -39,14 +39,14 @@ export type ActivityOrder =
       readonly payload: string;
       readonly causation: Id | null;
     }
-  | { readonly kind: 'cancel'; readonly room: string; readonly key: string; readonly at: string };
+  | { readonly kind: 'cancel'; readonly actor: string; readonly key: string; readonly at: string };
 
 /**
  * A message that an actor sends. `Delivery` in `delivery.ts` routes it, which means choosing its
  * destination.
  */
 export interface Send {
-  readonly room: string;
+  readonly actor: string;
   readonly draft: Draft;
   /** The canonical JSON of its data, or null if the message is not durable. */
   readonly data: string | null;
@@ -86,14 +86,14 @@ export interface AfterCommit {
  * alive until a full collection.
  */
 class Write implements RecordWrite {
-  readonly room: string;
+  readonly actor: string;
   readonly table: string;
   readonly key: string;
   readonly version: number;
   readonly value: string | null;
 
   constructor(actor: string, table: string, key: string, version: number, value: string | null) {
-    this.room = actor;
+    this.actor = actor;
     this.table = table;
     this.key = key;
     this.version = version;
@@ -155,7 +155,7 @@ export class Writes {
   #search(actor: string, table: string, key: string): number {
     for (let at = 0; at < this.list.length; at++) {
       const write = this.list[at]!;
-      if (write.key === key && write.table === table && write.room === actor) return at;
+      if (write.key === key && write.table === table && write.actor === actor) return at;
     }
     return -1;
   }
@@ -173,7 +173,7 @@ export class Writes {
     }
     for (let at = this.#lastIndexByKey.get(key) ?? -1; at >= 0; at = this.#previousIndex[at]!) {
       const write = this.list[at]!;
-      if (write.table === table && write.room === actor) return at;
+      if (write.table === table && write.actor === actor) return at;
     }
     this.#addToIndex(this.#lastIndexByKey, key, this.list.length);
     return -1;
@@ -187,7 +187,7 @@ export class Writes {
 
 /** A message that an actor has given up on, and that becomes a dead letter. */
 export interface Buried {
-  readonly room: string;
+  readonly actor: string;
   readonly envelope: Envelope;
   readonly refusal: Refusal;
   readonly tries: readonly FailedAttempt[];

@@ -13,7 +13,7 @@ export function canonicalRequest(request: ActivityRequest, payload: string): str
   return (
     `{"attempt":${text(r.attempt)},"causation":${text(r.causation)},"deadline":${text(r.deadline ?? null)},"fence":${text(r.fence)},` +
     `"idempotencyKey":${text(r.idempotencyKey)},"key":${text(r.key)},"kind":${text(r.kind)},"name":${text(r.name)},"payload":${payload},` +
-    `${r.reduces === undefined ? '' : `"reduces":${text(r.reduces)},`}"room":${text(r.room)}` +
+    `${r.reduces === undefined ? '' : `"reduces":${text(r.reduces)},`}"room":${text(r.actor)}` +
     `${r.scopes === undefined ? '' : `,"scopes":${text(r.scopes, 1)}`}}`
   );
 }

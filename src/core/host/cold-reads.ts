@@ -75,7 +75,7 @@ export class ColdReads<T> {
 
   /** Adds a write to the overlay. Call it for every write, at the moment the write is made. */
   wrote(write: RecordWrite): void {
-    this.#overlay(write.room, write.table)?.set(write.key, write);
+    this.#overlay(write.actor, write.table)?.set(write.key, write);
   }
 
   /** Call when these writes have become durable. */
@@ -145,7 +145,7 @@ export class ColdReads<T> {
     if (!('keys' in query)) {
       return rows.length === 0 ? query : { ...query, after: rows.at(-1)!.key };
     }
-    const overlay = this.#overlay(query.room, query.table)!;
+    const overlay = this.#overlay(query.actor, query.table)!;
     // Copy the overlay's records into the read now, because they may leave the overlay before the
     // read is handled.
     read.rows = query.keys.map((key) => overlay.get(key)).filter(exists);
@@ -158,7 +158,7 @@ export class ColdReads<T> {
    * That happens when the overlay has deleted some rows of a page, and the store has further ones.
    */
   #applyOverlay({ query, rows, isComplete }: Read<T>): readonly StoredWrite[] | null {
-    const overlay = this.#overlay(query.room, query.table)!;
+    const overlay = this.#overlay(query.actor, query.table)!;
     const found = new Map<string, RecordWrite>();
     for (const row of rows) found.set(row.key, row);
     if ('keys' in query) {
@@ -184,7 +184,7 @@ export class ColdReads<T> {
       this.#awaitingRemoval[0]!.afterReads <= this.#handled
     ) {
       for (const write of this.#awaitingRemoval.shift()!.writes) {
-        const overlay = this.#overlay(write.room, write.table);
+        const overlay = this.#overlay(write.actor, write.table);
         if (overlay?.get(write.key) === write) overlay.delete(write.key);
       }
     }

@@ -23,20 +23,20 @@ export class Collector {
    */
   #loading = false;
 
-  constructor(room: string, version: number, nextId: () => Id) {
-    this.#actor = room;
+  constructor(actor: string, version: number, nextId: () => Id) {
+    this.#actor = actor;
 
     // These are plain properties instead of class methods, because code that wraps an actor copies
     // this object with `...`.
     this.effects = {
-      put: (table, key, value) => this.#current().put(room, version, table, key, value),
+      put: (table, key, value) => this.#current().put(actor, version, table, key, value),
       read: (key, query) => {
         const problem = queryProblem(query);
-        if (problem !== null) assert(false, `read ${key} of actor ${room}: ${problem}`);
+        if (problem !== null) assert(false, `read ${key} of actor ${actor}: ${problem}`);
         const copy =
           'keys' in query
-            ? { room, table: query.table, keys: [...query.keys] }
-            : { ...query, room };
+            ? { actor, table: query.table, keys: [...query.keys] }
+            : { ...query, actor };
         this.#current().reads.push({ key, query: copy, causation: this.#causation });
       },
 
@@ -49,7 +49,7 @@ export class Collector {
         else assertCanonical(draft.data);
         const causation = this.#causation;
         sends.push({
-          room,
+          actor,
           draft,
           data,
           causation,
@@ -60,21 +60,21 @@ export class Collector {
         });
       },
       timer: (key, when) =>
-        void this.#current().timers.push({ key: `${room}\u0000${key}`, at: when }),
+        void this.#current().timers.push({ key: `${actor}\u0000${key}`, at: when }),
 
       perform: (key, activity) => {
         const { orders } = this.#unlessLoading('perform');
         assert(
           (activity.scopes?.length ?? 0) <= SCOPES_MAX,
-          `activity ${room}/${key} names more than ${SCOPES_MAX} scopes`,
+          `activity ${actor}/${key} names more than ${SCOPES_MAX} scopes`,
         );
         const payload = canonicalJson(activity.payload);
         const { causation = this.#causation } = activity;
         orders.push({
           kind: 'perform',
-          room,
+          actor,
           key,
-          at: flightKey(room, key),
+          at: flightKey(actor, key),
           activity,
           payload,
           causation,
@@ -83,9 +83,9 @@ export class Collector {
       cancel: (key) =>
         void this.#unlessLoading('cancel').orders.push({
           kind: 'cancel',
-          room,
+          actor,
           key,
-          at: flightKey(room, key),
+          at: flightKey(actor, key),
         }),
 
       answer: (value) => {
@@ -93,7 +93,7 @@ export class Collector {
         const text = canonicalJson(value);
         assert(
           text.length <= host.RESULT_CHARS_MAX,
-          `the answer of actor ${room} has ${text.length} characters, the limit is ${host.RESULT_CHARS_MAX}: answer with a reference instead`,
+          `the answer of actor ${actor} has ${text.length} characters, the limit is ${host.RESULT_CHARS_MAX}: answer with a reference instead`,
         );
         batch.answer = text;
       },
@@ -102,7 +102,13 @@ export class Collector {
       audit: (entry) =>
         this.#unlessLoading('audit').audit(entry, nextId(), this.#causation, this.#now),
       bury: (envelope, refusal, tries, diagnosis) =>
-        void this.#unlessLoading('bury').buried.push({ room, envelope, refusal, tries, diagnosis }),
+        void this.#unlessLoading('bury').buried.push({
+          actor,
+          envelope,
+          refusal,
+          tries,
+          diagnosis,
+        }),
       settleLetter: (key) =>
         void (this.#unlessLoading('settleLetter').settledLetters ??= []).push(key),
       measure: (name, value) => void this.#current().measures.push({ name, value }),

@@ -29,15 +29,15 @@ const RECENT_MAX = 1024;
 const DETAIL_MAX = 4000;
 
 /** Selects the table of dead letters in a `StoreQuery`. */
-export const LETTERS: Pick<StoreQuery, 'room' | 'table'> = {
-  room: host.HOST_ACTOR,
+export const LETTERS: Pick<StoreQuery, 'actor' | 'table'> = {
+  actor: host.HOST_ACTOR,
   table: host.DEAD_TABLE,
 };
 
 type NewLetter = Omit<
   host.DeadLetter,
-  'reason' | 'detail' | 'at' | 'history' | 'triesTotal' | 'retry' | 'retryFrom' | 'retryBy'
->;
+  'reason' | 'detail' | 'at' | 'history' | 'triesTotal' | 'retry' | 'retryFrom' | 'retryBy' | 'room'
+> & { readonly actor: string };
 
 export class DeadLetters {
   readonly index: LetterIndex = new LetterIndex();
@@ -148,12 +148,12 @@ export class DeadLetters {
       detail: (omitted + refusal.detail).slice(0, DETAIL_MAX),
     };
     const all = [...(known?.history ?? []), ...history, last];
-    const { kind, room, type, source, audience, order, gated } = newLetter;
+    const { kind, actor, type, source, audience, order, gated } = newLetter;
     const { error = known?.error, resume = known?.resume } = newLetter;
     const letter: host.DeadLetter = {
       key,
       kind,
-      room,
+      room: actor,
       type,
       source,
       audience,

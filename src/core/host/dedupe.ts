@@ -146,7 +146,7 @@ export class Dedupe {
   handledQuery(agent: string, after: string | null): StoreQuery {
     const prefix = `@${this.#recordKey(agent)}`;
     const from = after === null ? {} : { after: prefix + this.#recordKey(after) };
-    return { room: host.HOST_ACTOR, table: KEYS_TABLE, prefix, ...from, limit: host.HANDLED_MAX };
+    return { actor: host.HOST_ACTOR, table: KEYS_TABLE, prefix, ...from, limit: host.HANDLED_MAX };
   }
 
   /**
@@ -161,7 +161,7 @@ export class Dedupe {
       !this.#cache.hasEvicted &&
       !this.#slots.has(name) &&
       this.#cache.get(name) === undefined;
-    return isAbsent ? null : { room: host.HOST_ACTOR, table: KEYS_TABLE, keys: [name] };
+    return isAbsent ? null : { actor: host.HOST_ACTOR, table: KEYS_TABLE, keys: [name] };
   }
 
   /**
@@ -175,7 +175,7 @@ export class Dedupe {
     for (let at = 0; at < toRead.length; at += READ_RECORDS_MAX) {
       const slots = toRead.slice(at, at + READ_RECORDS_MAX);
       this.#options.read(
-        { room: host.HOST_ACTOR, table: KEYS_TABLE, keys: slots.map(({ name }) => name) },
+        { actor: host.HOST_ACTOR, table: KEYS_TABLE, keys: slots.map(({ name }) => name) },
         (records) => {
           const found = new Map(records.map(({ key, value }) => [key, parseStoredKey(value)]));
           for (const slot of slots) {
@@ -196,7 +196,7 @@ export class Dedupe {
   #sweep(after: string): void {
     this.#isSweeping = true;
     this.#options.read(
-      { room: host.HOST_ACTOR, table: KEYS_TABLE, prefix: '', after, limit: SWEEP_PAGE },
+      { actor: host.HOST_ACTOR, table: KEYS_TABLE, prefix: '', after, limit: SWEEP_PAGE },
       (records, now, batch) => {
         const expired = records.filter(({ value }) => !isUnexpired(parseStoredKey(value), now));
         for (const { key } of expired) {

@@ -67,10 +67,10 @@ export class Delivery {
    */
   route(send: Send, now: Millis, sequence: number, batch: Batch): void {
     send.isRouted = true;
-    const { room, draft } = send;
+    const { actor, draft } = send;
     const { contract, revokes } = draft;
     const original = this.#makeEnvelope(send, now, sequence);
-    if (revokes !== undefined) this.#revoke(room, revokes, original, now, batch);
+    if (revokes !== undefined) this.#revoke(actor, revokes, original, now, batch);
 
     const gated = contract.risk === 'gated';
     let envelope = original;
@@ -83,7 +83,7 @@ export class Delivery {
         const newLetter = {
           key: `out/${id}`,
           kind: 'out',
-          room,
+          actor,
           type,
           source,
           audience,
@@ -109,7 +109,7 @@ export class Delivery {
     } else {
       send.pending = this.#addToOutbox(
         envelope,
-        room,
+        actor,
         sendOrderingKey(send),
         gated,
         [],
@@ -186,12 +186,12 @@ export class Delivery {
    * Builds the envelope in one object literal, so that all messages of a host have the same hidden
    * class in V8.
    */
-  #makeEnvelope({ room, draft, causation }: Send, now: Millis, sequence: number): Envelope {
+  #makeEnvelope({ actor, draft, causation }: Send, now: Millis, sequence: number): Envelope {
     const id = this.#nextId();
-    let source = this.#sources.get(room);
+    let source = this.#sources.get(actor);
     if (source === undefined) {
-      source = `host:${this.#options.realm}/${this.#options.host}/${room}`;
-      this.#sources.set(room, source);
+      source = `host:${this.#options.realm}/${this.#options.host}/${actor}`;
+      this.#sources.set(actor, source);
     }
 
     const { contract } = draft;
@@ -246,7 +246,7 @@ export class Delivery {
     if (!approved.ok) return approved.refusal;
 
     this.#letters.remove(letter.key, batch);
-    const { room, order, gated, history } = letter;
+    const { room: actor, order, gated, history } = letter;
     const { envelope } = approved;
     if (this.#isLocal(envelope)) {
       enqueue(this.#storeLocalMessage(envelope, canonicalJson(envelope.data), batch));
@@ -255,7 +255,7 @@ export class Delivery {
 
     const pending = this.#addToOutbox(
       envelope,
-      room,
+      actor,
       order,
       gated,
       history,
@@ -272,7 +272,7 @@ export class Delivery {
    */
   #addToOutbox(
     envelope: Envelope,
-    room: string,
+    actor: string,
     order: string | null,
     gated: boolean,
     history: readonly host.DeadTry[],
@@ -280,7 +280,7 @@ export class Delivery {
     batch: Batch,
   ): Pending | null {
     const { pending, isFirst } = this.#peers.outbox.add(
-      { envelope, room, order, gated, history },
+      { envelope, actor, order, gated, history },
       data,
       batch,
     );

@@ -91,7 +91,7 @@ export class Dispatcher {
 
       // Reports from an actor's running activities, such as a handler's finished step.
       case 'local':
-        current.feed(input.room, { kind: 'local', requests: input.requests }, null, now, batch);
+        current.feed(input.actor, { kind: 'local', requests: input.requests }, null, now, batch);
         return current.intake.acknowledgeAfter(input, batch);
 
       case 'timer': {
@@ -109,10 +109,10 @@ export class Dispatcher {
       case 'records': {
         const { key, query, causation } = input.read;
         for (const record of input.records) {
-          checkVersion(record, current.actors.get(query.room)!.room.recordVersion);
+          checkVersion(record, current.actors.get(query.actor)!.actor.recordVersion);
         }
         current.feed(
-          query.room,
+          query.actor,
           { kind: 'records', key, records: input.records.map(parseRecord) },
           causation,
           now,
@@ -144,9 +144,9 @@ export class Dispatcher {
         if (!effects.finish(flight, outcome, now, batch, nextId)) {
           return options.telemetry.measure('skein_host_late_outcomes_total', 1);
         }
-        const { room, key, fence, attempt, causation } = flight.request;
+        const { actor, key, fence, attempt, causation } = flight.request;
         current.feed(
-          room,
+          actor,
           { kind: 'activity', key, fence, attempt, outcome },
           causation,
           now,
@@ -174,7 +174,7 @@ export function giveUp(
       (other) => other.kind !== 'message' || other.outbox !== outbox,
     );
   } else if (input.kind === 'timer') {
-    const [room, key] = splitTimer(input.key);
+    const [actor, key] = splitTimer(input.key);
     const noMessage = {
       type: '',
       source: '',
@@ -184,7 +184,7 @@ export function giveUp(
       gated: false,
     } as const;
     current.letters.add(
-      { key: `timer/${room}/${key}`, kind: 'timer', room, ...noMessage },
+      { key: `timer/${actor}/${key}`, kind: 'timer', actor, ...noMessage },
       refusal,
       [],
       now,

@@ -5,7 +5,7 @@ import { stateText } from './effects.ts';
 
 it("serializes an activity's ledger entry as canonical JSON, with and without a policy decision", () => {
   const named = { room: 'r', key: 'a "key"\n', name: 'é', fence: 2, attempt: 3 };
-  const request = named as ActivityRequest;
+  const request = { ...named, room: undefined, actor: 'r' } as ActivityRequest;
   expect(stateText(request, 'intended', null, null)).toBe(
     canonicalJson({ ...named, status: 'intended' }),
   );

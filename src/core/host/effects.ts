@@ -25,6 +25,7 @@ import { host } from '../contracts/index.ts';
 import type { Refusal } from '../protocol/index.ts';
 import type { Activity, ActivityRequest, ActivityOutcome } from '../ports/index.ts';
 import { approvalText, type Action, type Decision } from '../ports/gate.ts';
+import { withActor, withRoom, type WithRoom } from '../ports/stored-names.ts';
 import { type Admission, denied } from './admission.ts';
 import { type ActivityOrder, type Batch, HOST_RECORD_VERSION } from './batch.ts';
 import { canonicalRequest } from './canonical-text.ts';
@@ -36,7 +37,7 @@ export const ACTIVITIES_MAX = 4096;
 const TABLE = 'activity';
 
 /** An intent as it is stored. */
-export type StoredIntent = ActivityRequest & { readonly cancelled?: true };
+export type StoredIntent = WithRoom<ActivityRequest> & { readonly cancelled?: true };
 
 const UNKNOWN: ActivityOutcome = {
   status: 'unknown',
@@ -138,7 +139,7 @@ export class EffectAdapter {
         if (current === undefined) continue;
         current.prevented = NOT_STARTED;
         // Store the cancellation, so that a crash before the outcome does not restart the activity.
-        const cancelled = { ...current.request, cancelled: true };
+        const cancelled = { ...withRoom(current.request), cancelled: true };
         put(batch, at, canonicalJson(cancelled));
         actions.push(() => this.cancel(current));
         continue;
@@ -147,7 +148,7 @@ export class EffectAdapter {
       if (current !== undefined) actions.push(() => this.cancel(current));
       const flight = inFlight(
         at,
-        this.#request(order.room, order.key, order.activity, order.causation),
+        this.#request(order.actor, order.key, order.activity, order.causation),
       );
       this.#track(at, flight);
       put(batch, at, canonicalRequest(flight.request, order.payload));
@@ -208,11 +209,12 @@ export class EffectAdapter {
    * 5. Otherwise it runs again, as a new attempt.
    */
   recover(
-    { cancelled, ...stored }: StoredIntent,
+    { cancelled, ...intent }: StoredIntent,
     findFailure: (flight: InFlight) => Refusal | null,
     batch: Batch,
   ): void {
-    const at = flightKey(stored.room, stored.key);
+    const stored = withActor<ActivityRequest>(intent);
+    const at = flightKey(stored.actor, stored.key);
     const inherited = this.#inherited.get(attemptKey(at, stored.fence));
     if (inherited?.request.attempt === stored.attempt && findFailure(inherited) === null) {
       this.#inFlight.set(at, inherited);
@@ -238,7 +240,7 @@ export class EffectAdapter {
       });
     }
 
-    put(batch, at, canonicalJson(flight.request));
+    put(batch, at, canonicalJson(withRoom(flight.request)));
     batch.after.push({ run: () => this.#start(flight) });
   }
 
@@ -252,14 +254,14 @@ export class EffectAdapter {
    * `venue/…`), because it may have left an unknown trading position.
    */
   #reportPosition(request: ActivityRequest): void {
-    const { room, key } = request;
+    const { actor, key } = request;
     const scopes = this.#admission().scopes(effectScopes(request));
     const scope =
       scopes.find((each) => each.startsWith('symbol/')) ??
       scopes.find((each) => each.startsWith('venue/'));
     if (scope === undefined) return;
     const { host: name, observe } = this.#options;
-    const detail = `${room}/${key} was running when its host died, so its effect on ${scope} is unknown`;
+    const detail = `${actor}/${key} was running when its host died, so its effect on ${scope} is unknown`;
     observe?.({
       kind: 'breach',
       breach: 'unknown-position',
@@ -270,8 +272,8 @@ export class EffectAdapter {
   }
 
   cancel(flight: InFlight): void {
-    const { room, key, fence } = flight.request;
-    if (flight.started) this.#options.activities.cancel(room, key, fence);
+    const { actor, key, fence } = flight.request;
+    if (flight.started) this.#options.activities.cancel(actor, key, fence);
     else flight.prevented = NOT_STARTED;
   }
 
@@ -306,14 +308,14 @@ export class EffectAdapter {
     return state === 'RUNNING' ? null : HALT_MODES[state];
   }
 
-  #request(room: string, key: string, activity: Activity, causation: Id | null): ActivityRequest {
+  #request(actor: string, key: string, activity: Activity, causation: Id | null): ActivityRequest {
     const { realm, host: name } = this.#options;
     return {
       ...activity,
-      room,
+      actor,
       key,
       causation,
-      idempotencyKey: `${realm}/${name}/${room}/${key}/${activity.fence}`,
+      idempotencyKey: `${realm}/${name}/${actor}/${key}/${activity.fence}`,
     };
   }
 
@@ -379,7 +381,7 @@ export class EffectAdapter {
     // Classify the work, because each halt level allows different kinds: `reducing` only winds work
     // down, `continuing` belongs to work that was already accepted, and `new` is the rest.
     const phase: WorkPhase =
-      request.reduces === true ? 'reducing' : this.#admission().workPhase(request.room);
+      request.reduces === true ? 'reducing' : this.#admission().workPhase(request.actor);
     return (
       this.#admission().haltRefusal(effectScopes(request), phase) ??
       this.#options.permit(authorized) ??
@@ -393,7 +395,7 @@ export class EffectAdapter {
       kind: 'effect',
       id: request.idempotencyKey,
       name: request.name,
-      principal: `host:${realm}/${name}/${request.room}`,
+      principal: `host:${realm}/${name}/${request.actor}`,
       resource: request.key,
       input: request.payload,
       approvals: [],
@@ -409,8 +411,8 @@ export class EffectAdapter {
   }
 }
 
-function effectScopes({ room, scopes }: ActivityRequest): string[] {
-  return [`room/${room}`, ...(scopes ?? [])];
+function effectScopes({ actor, scopes }: ActivityRequest): string[] {
+  return [`room/${actor}`, ...(scopes ?? [])];
 }
 
 function inFlight(at: string, request: ActivityRequest): InFlight {
@@ -451,7 +453,7 @@ export function stateText(
     `"fence":${text(request.fence)},"key":${text(request.key)},"name":${text(request.name)},` +
     (outcomeHash === null ? '' : `"outcome":"${outcomeHash}",`) +
     (decision === null ? '' : `"reason":${text(decision.reason)},`) +
-    `"room":${text(request.room)},"status":"${status}"` +
+    `"room":${text(request.actor)},"status":"${status}"` +
     (trims.length === 0 ? '' : `,"trims":${text(trims.map((trim): Json => ({ ...trim })))}`) +
     (decision === null ? '}' : `,"verdict":"${decision.verdict}"}`)
   );

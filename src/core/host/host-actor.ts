@@ -299,13 +299,13 @@ export class HostActor {
     const { letters, peers, nextId } = this.#parts;
     if (next !== null) batch.after.push({ run: () => peers.transmit(next) });
     if (refusal === null) return;
-    const { envelope, room, order, gated, history } = pending;
+    const { envelope, actor, order, gated, history } = pending;
     const { id, type, source, audience } = envelope;
     const bytes = JSON.stringify(envelope);
     const newLetter = {
       key: `out/${id}`,
       kind: 'out',
-      room,
+      actor,
       type,
       source,
       audience,
@@ -333,9 +333,9 @@ export class HostActor {
     batch: Batch,
   ): Refusal | null {
     const { admission, letters, delivery } = this.#parts;
-    const scopes = [`room/${letter.room}`, ...this.#parts.haltScopes(letter.room, letter.audience)];
-    const halted =
-      admission.frozen() ?? admission.haltRefusal(scopes, admission.workPhase(letter.room));
+    const { room: actor, audience } = letter;
+    const scopes = [`room/${actor}`, ...this.#parts.haltScopes(actor, audience)];
+    const halted = admission.frozen() ?? admission.haltRefusal(scopes, admission.workPhase(actor));
     if (halted !== null) return halted;
     if (letter.kind !== 'timer' && letter.bytes === null) {
       return {

@@ -23,7 +23,7 @@ const Order = defineContract('test.intent.order.v1', Type.Object({ what: Type.St
 
 type InputHandler = (input: ActorInput, out: Effects, count: number, context: Context) => unknown;
 
-/** A room that writes down what it hears, in a record and in a list that survives reloads. */
+/** An actor that writes down what it hears, in a record and in a list that survives reloads. */
 class Diary implements Actor {
   readonly name = 'diary';
   readonly recordVersion = 1;
@@ -85,7 +85,7 @@ class HostFixture {
     return new Host({
       realm: 'test',
       host: '0000000000aa',
-      rooms: [() => new Diary(this.heard, (...given) => this.react(...given))],
+      actors: [() => new Diary(this.heard, (...given) => this.react(...given))],
       seed: 'seed',
       store: {
         survives: 'process-kill',
@@ -93,7 +93,7 @@ class HostFixture {
           this.pending = []; // a crash: what was not acknowledged may be gone, and here it is
           this.incarnation += 1;
           const key = (record: RecordWrite): string =>
-            `${record.room}/${record.table}/${record.key}`;
+            `${record.actor}/${record.table}/${record.key}`;
           const records = [...this.records.values()].toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
           const opened = { incarnation: this.incarnation, records };
           if (this.opening === null) done(null, opened);
@@ -102,7 +102,7 @@ class HostFixture {
         readRecords: (queries, done) => {
           const found = queries.map((query) =>
             ('keys' in query ? query.keys : []).flatMap(
-              (key) => this.records.get(`${query.room}/${query.table}/${key}`) ?? [],
+              (key) => this.records.get(`${query.actor}/${query.table}/${key}`) ?? [],
             ),
           );
           this.turns.push(() => done(null, found));
@@ -125,7 +125,7 @@ class HostFixture {
       },
       activities: {
         start: (request, done) => this.started.push({ request, done }),
-        cancel: (_room, key) => this.cancelled.push(key),
+        cancel: (_actor, key) => this.cancelled.push(key),
       },
       telemetry: { measure: () => {} },
       permit: (request) => this.permit(request),
@@ -133,7 +133,7 @@ class HostFixture {
       onCommitted: (writes, loaded) =>
         this.left.push(
           ...writes
-            .filter((write) => write.room === 'diary')
+            .filter((write) => write.actor === 'diary')
             .map((write) => `${loaded ? 'loaded' : 'committed'} ${write.value}`),
         ),
       onFailed: (error) => this.failed.push(error),
@@ -148,7 +148,7 @@ class HostFixture {
   flush(): void {
     for (const { commit, done } of this.pending.splice(0)) {
       for (const write of commit.writes) {
-        const key = `${write.room}/${write.table}/${write.key}`;
+        const key = `${write.actor}/${write.table}/${write.key}`;
         if (write.value === null) this.records.delete(key);
         else this.records.set(key, write as StoredWrite);
       }
@@ -175,7 +175,7 @@ class HostFixture {
     this.pending.splice(0)[0]!.done(new StoreError('failed', 'the disk is gone'), 0);
   }
 
-  /** Gets what the room has counted, or the error. */
+  /** Gets what the actor has counted, or the error. */
   ask(): unknown[] {
     const told: unknown[] = [];
     const tell = (what: unknown): void => void told.push(what);

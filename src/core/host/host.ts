@@ -202,33 +202,33 @@ export class Host {
    * `contracts/host.ts`). `failed` is called instead if there is no such actor, if the actor
    * throws, or if the host stops without knowing what is durable.
    */
-  query(room: string, asked: unknown, done: Query['done'], failed: Query['failed']): void {
-    this.#addQuery({ room, asked, read: null, done, failed });
+  query(actor: string, asked: unknown, done: Query['done'], failed: Query['failed']): void {
+    this.#addQuery({ actor, asked, read: null, done, failed });
   }
 
   /** Reads durable records of any table of an actor. Exactly one of the callbacks is called. */
   read(
-    room: string,
+    actor: string,
     query: RecordQuery,
     done: (records: readonly StoredRecord[]) => void,
     failed: Query['failed'],
   ): void {
     const problem =
-      typeof room === 'string' ? queryProblem(query) : 'the name of the actor must be a string';
+      typeof actor === 'string' ? queryProblem(query) : 'the name of the actor must be a string';
     if (problem !== null) return failed(new InvalidOptionError(`cannot read records: ${problem}`));
     const { table } = query;
     const read: StoreQuery =
       'keys' in query
-        ? { room, table, keys: [...query.keys] }
+        ? { actor, table, keys: [...query.keys] }
         : {
-            room,
+            actor,
             table,
             prefix: query.prefix,
             limit: query.limit,
             ...(query.after === undefined ? {} : { after: query.after }),
           };
     this.#addQuery({
-      room,
+      actor,
       asked: null,
       read,
       done: (records) => done(records as readonly StoredRecord[]),
@@ -455,7 +455,7 @@ export class Host {
     };
     let current: Incarnation;
     try {
-      current = this.#newIncarnation(this.#options.rooms.map((make) => make()));
+      current = this.#newIncarnation(this.#options.actors.map((make) => make()));
     } catch (failure) {
       // Closing the host needs an incarnation, so create an empty one.
       this.#newIncarnation([]);

@@ -168,7 +168,7 @@ export class Incarnation {
       delivery: this.#delivery,
       observe: options.observe,
       witnessed: options.witnessed,
-      haltScopes: (actor, audience) => this.actors.get(actor)?.room.haltScopes?.(audience) ?? [],
+      haltScopes: (actor, audience) => this.actors.get(actor)?.actor.haltScopes?.(audience) ?? [],
       enqueue: (message) => {
         failures.allowOneMore(messageName(message.envelope), options.clock.now());
         this.urgent.push(message);
@@ -234,7 +234,7 @@ export class Incarnation {
       for (const contract of actor.contracts) this.admission.register(contract, actor.name);
 
       const stored = records.filter(
-        (record) => record.room === actor.name && !this.cold.isCold(actor.name, record.table),
+        (record) => record.actor === actor.name && !this.cold.isCold(actor.name, record.table),
       );
       for (const record of stored) checkVersion(record, actor.recordVersion);
       slot.load(parseRecords(stored), now, batch);
@@ -246,7 +246,7 @@ export class Incarnation {
     }
 
     for (const record of records) {
-      if (record.room === HOST) checkVersion(record, HOST_RECORD_VERSION);
+      if (record.actor === HOST) checkVersion(record, HOST_RECORD_VERSION);
     }
     return batch;
   }
@@ -256,7 +256,7 @@ export class Incarnation {
    * were unfinished.
    */
   recover(incarnation: number, records: readonly StoredWrite[], now: Millis, batch: Batch): void {
-    const ownRecords = records.filter((record) => record.room === HOST);
+    const ownRecords = records.filter((record) => record.actor === HOST);
     const keysState = ownRecords.find(({ table }) => table === KEYS_STATE_TABLE);
     if (keysState !== undefined) this.dedupe.loadState(parseRecord(keysState).value);
     for (const record of ownRecords) this.#loadHostRecord(record, now, batch);
@@ -272,15 +272,15 @@ export class Incarnation {
    * actor does.
    */
   feed(
-    room: string,
+    actor: string,
     input: ColdActorInput | LocalInput,
     causation: Id | null,
     now: Millis,
     batch: Batch,
   ): void {
     const { options, effects, commits } = this.#parts;
-    const slot = this.actors.get(room);
-    if (slot === undefined) assert(false, `host ${options.host} has no actor named ${room}`);
+    const slot = this.actors.get(actor);
+    if (slot === undefined) assert(false, `host ${options.host} has no actor named ${actor}`);
 
     const ordersBefore = batch.orders.length;
     const sendsBefore = batch.sends.length;
@@ -308,7 +308,7 @@ export class Incarnation {
       this.intake.buryOwn(batch.buried[i]!, now, batch);
     }
     for (const key of batch.settledLetters?.splice(0) ?? []) {
-      this.hostActor.settleLetter(key, room, now, batch);
+      this.hostActor.settleLetter(key, actor, now, batch);
     }
 
     // `ids` lists the ids that the actor generated, which a replay needs. It is null if the host
@@ -318,7 +318,10 @@ export class Incarnation {
       input.kind === 'message'
         ? this.admission.target(input.envelope.type)?.contract.journal
         : 'full';
-    options.journal?.record({ room, input, at: now, causation, ids }, journalClass ?? 'full');
+    options.journal?.record(
+      { room: actor, input, at: now, causation, ids },
+      journalClass ?? 'full',
+    );
   }
 
   /**
@@ -386,42 +389,42 @@ export class Incarnation {
 
   /** If an activity's outcome keeps making its actor throw, the actor gets this refusal instead. */
   #findOutcomeFailure(flight: InFlight): Refusal | null {
-    const { room, key } = flight.request;
+    const { actor, key } = flight.request;
     const name = inputName({ kind: 'outcome', flight, outcome: { status: 'unknown', detail: '' } });
     if (!this.#parts.failures.isExhausted(name)) return null;
     return {
       reason: 'corrupt',
-      detail: `actor ${room} failed ${FAILURES_MAX} times while handling the outcome of ${room}/${key}`,
+      detail: `actor ${actor} failed ${FAILURES_MAX} times while handling the outcome of ${actor}/${key}`,
     };
   }
 
-  #prefetch(room: string, message: own.MessageRoute): boolean {
-    const reads = this.actors.get(room)?.room.prefetch?.(message);
+  #prefetch(actor: string, message: own.MessageRoute): boolean {
+    const reads = this.actors.get(actor)?.actor.prefetch?.(message);
     if (reads === undefined) return false;
     for (const { key, table, prefix } of reads) {
       assert(
-        this.cold.isCold(room, table),
-        `actor ${room} prefetched the table ${table}: add it to its coldTables`,
+        this.cold.isCold(actor, table),
+        `actor ${actor} prefetched the table ${table}: add it to its coldTables`,
       );
-      const query = { room, table, prefix, limit: READ_RECORDS_MAX };
+      const query = { actor, table, prefix, limit: READ_RECORDS_MAX };
       this.cold.request(query, { key, query, causation: null });
     }
     return reads.length > 0;
   }
 
-  #discard(room: string, { id }: own.MessageRoute, now: Millis, batch: Batch): void {
-    const request = this.actors.get(room)?.room.discardRequest?.(id);
+  #discard(actor: string, { id }: own.MessageRoute, now: Millis, batch: Batch): void {
+    const request = this.actors.get(actor)?.actor.discardRequest?.(id);
     if (request !== undefined) {
-      this.feed(room, { kind: 'local', requests: [request] }, null, now, batch);
+      this.feed(actor, { kind: 'local', requests: [request] }, null, now, batch);
     }
   }
 
   #requestReads(batch: Batch): void {
     if (batch.reads.length === 0) return;
     for (const read of batch.reads) {
-      const { room, table } = read.query;
-      if (!this.cold.isCold(room, table)) {
-        assert(false, `actor ${room} read the table ${table}: add it to its coldTables`);
+      const { actor, table } = read.query;
+      if (!this.cold.isCold(actor, table)) {
+        assert(false, `actor ${actor} read the table ${table}: add it to its coldTables`);
       }
       this.cold.request(read.query, read);
     }

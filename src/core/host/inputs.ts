@@ -42,11 +42,11 @@ export function inputName(input: Input): string {
     case 'timer':
       return `timer ${input.key.replace('\u0000', '/')}`;
     case 'outcome': {
-      const { room, key, fence } = input.flight.request;
-      return `outcome ${flightKey(room, key)} fence ${fence}`;
+      const { actor, key, fence } = input.flight.request;
+      return `outcome ${flightKey(actor, key)} fence ${fence}`;
     }
     case 'records':
-      return `records ${input.read.query.room}/${input.read.key}`;
+      return `records ${input.read.query.actor}/${input.read.key}`;
     case 'host-records':
       return 'records host';
     case 'unsendable':
@@ -78,11 +78,11 @@ export function toRefusedInput(input: Input): RefusedInput | null {
   if (input.kind === 'local') {
     const key = input.requests[0]?.key;
     return key !== undefined && input.requests.every((request) => request.key === key)
-      ? { room: input.room, key }
+      ? { actor: input.actor, key }
       : null;
   }
   return input.kind === 'outcome'
-    ? { room: input.flight.request.room, key: input.flight.request.key }
+    ? { actor: input.flight.request.actor, key: input.flight.request.key }
     : null;
 }
 
@@ -90,8 +90,8 @@ export function messageName({ id }: Pick<Envelope, 'id'>): string {
   return `message ${id}`;
 }
 
-export function submissionName({ room, number }: Submission): string {
-  return `requests ${number} to ${room}`;
+export function submissionName({ actor, number }: Submission): string {
+  return `requests ${number} to ${actor}`;
 }
 
 export function keyFactHash(fact: KeyFact): string {

@@ -80,7 +80,7 @@ export class Intake {
 
     const admitted = this.#parts.admission.admit(envelope, now);
     const delivered: Delivered = admitted.ok
-      ? this.#enqueue(admitted.envelope, admitted.room, acknowledge, envelope, now)
+      ? this.#enqueue(admitted.envelope, admitted.actor, acknowledge, envelope, now)
       : { ok: false, refusal: admitted.refusal };
     if (delivered.ok) return delivered;
 
@@ -101,9 +101,9 @@ export class Intake {
    * They use priority 0, like control messages, so that they stay in order with signals and
    * cancellations.
    */
-  submit({ number, room, requests }: Submission, acknowledge: Acknowledge): Delivered {
-    const input: Submitted = { kind: 'local', number, room, requests };
-    if (!this.inbox.push(room, input, 0)) return this.#inboxFull();
+  submit({ number, actor, requests }: Submission, acknowledge: Acknowledge): Delivered {
+    const input: Submitted = { kind: 'local', number, actor, requests };
+    if (!this.inbox.push(actor, input, 0)) return this.#inboxFull();
     this.#unacknowledged.set(input, acknowledge);
     return ACCEPTED;
   }
@@ -189,7 +189,7 @@ export class Intake {
     const { envelope } = input;
     const key = commandedLetter(envelope);
     if (key === null) {
-      return this.#parts.prefetch(admission.target(envelope.type)?.room ?? '', envelope);
+      return this.#parts.prefetch(admission.target(envelope.type)?.actor ?? '', envelope);
     }
     if (input.pinned === null) letters.pin((input.pinned = key));
     const letter = letters.get(key);
@@ -231,7 +231,7 @@ export class Intake {
     const letter = input.letter?.key ?? null;
     const target = admission.target(envelope.type);
     if (target === undefined) assert(false, `no actor handles ${envelope.type}`);
-    const { contract, room } = target;
+    const { contract, actor } = target;
     if (outbox !== null) batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, null);
 
     // Skip a retry whose dead letter no longer exists. While the retry was queued, either the actor
@@ -274,7 +274,7 @@ export class Intake {
         home: null,
       });
       // A freeze refuses new work from operators. Messages of agents and control messages pass.
-      const isExemptFromFreeze = envelope.priority === 0 || room === host.HOST_ACTOR;
+      const isExemptFromFreeze = envelope.priority === 0 || actor === host.HOST_ACTOR;
       const frozen = isExemptFromFreeze ? null : admission.frozen();
       if (frozen !== null) return this.#refuse(input, frozen, now, batch);
     }
@@ -306,11 +306,11 @@ export class Intake {
 
     batch.answer = null;
     batch.isKeyReleased = false;
-    if (room === host.HOST_ACTOR) {
+    if (actor === host.HOST_ACTOR) {
       const refusal = hostActor.handle(approved, now, batch);
       if (refusal !== null) return this.#refuse(input, refusal, now, batch);
     } else {
-      this.#parts.feed(room, approved, now, batch);
+      this.#parts.feed(actor, approved, now, batch);
     }
 
     const result = batch.answer as string | null;
@@ -390,7 +390,7 @@ export class Intake {
     const newLetter = {
       key,
       kind,
-      room: target?.room ?? '',
+      actor: target?.actor ?? '',
       type,
       source,
       audience,

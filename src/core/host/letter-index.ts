@@ -80,11 +80,11 @@ export class LetterIndex {
 }
 
 function toEntry(letter: host.DeadLetter): host.DeadIndexEntry | null {
-  const { kind, room, bytes, history, triesTotal } = letter;
+  const { kind, room: actor, bytes, history, triesTotal } = letter;
   if (kind === 'timer') return { tries: { history, triesTotal } };
   if (kind !== 'out' || bytes === null) return null;
   const { id, idempotencyKey } = JSON.parse(bytes) as Envelope;
-  return idempotencyKey === id ? null : { revocable: revocationName(room, idempotencyKey) };
+  return idempotencyKey === id ? null : { revocable: revocationName(actor, idempotencyKey) };
 }
 
 /** A hash, because an idempotency key may name a user, whose erasure does not search this index. */

@@ -12,7 +12,11 @@ import type { OnRecords } from './dedupe.ts';
 
 const PAGE = 200;
 
-type Drop = Exclude<host.DeadMark, 'retry'> & { readonly key: string };
+interface Drop {
+  readonly key: string;
+  readonly actor: string;
+  readonly message: host.MessageRoute;
+}
 
 interface RecoveryParts {
   readonly letters: DeadLetters;
@@ -42,7 +46,7 @@ export class LetterRecovery {
   loadMark(key: string, mark: host.DeadMark): void {
     this.#parts.letters.marked.add(key);
     if (mark === 'retry') this.#retries.push(key);
-    else this.#drops.push({ key, ...mark });
+    else this.#drops.push({ key, actor: mark.room, message: mark.message });
   }
 
   /**
@@ -83,9 +87,9 @@ export class LetterRecovery {
     // round.
     this.#parts.read({ ...LETTERS, keys: [] }, (_records, now, batch) => {
       const waiting = drops.filter((drop) => {
-        if (this.#parts.prefetch(drop.room, drop.message)) return true;
+        if (this.#parts.prefetch(drop.actor, drop.message)) return true;
         this.#parts.letters.remove(drop.key, batch);
-        this.#parts.discard(drop.room, drop.message, now, batch);
+        this.#parts.discard(drop.actor, drop.message, now, batch);
         return false;
       });
       this.#dropNext(waiting.length > 0 ? waiting : undefined);

@@ -49,7 +49,7 @@ export class Message {
 export interface Submission {
   /** Counts the submissions of this process, so that the host recognises one that keeps failing. */
   readonly number: number;
-  readonly room: string;
+  readonly actor: string;
   readonly requests: readonly LocalRequest[];
 }
 

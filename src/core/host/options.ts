@@ -27,7 +27,7 @@ export interface HostOptions {
   /** 12 hexadecimal digits. */
   readonly host: string;
   /** Factories of the host's actors, called at every load. */
-  readonly rooms: readonly (() => Actor)[];
+  readonly actors: readonly (() => Actor)[];
   readonly store: Store;
   readonly clock: Clock;
   readonly bus: Bus;
@@ -122,11 +122,11 @@ export interface HostOptions {
 
 /**
  * The input whose effects the store refused. It is either a message, or an activity's outcome or
- * progress report. In the second case, `room` is the actor and `key` identifies the activity.
+ * progress report. In the second case, `actor` and `key` identify the activity.
  */
 export type RefusedInput =
   | { readonly envelope: Envelope }
-  | { readonly room: string; readonly key: string };
+  | { readonly actor: string; readonly key: string };
 
 /**
  * Called once, with null and the actor's result when the message has been handled durably, and

@@ -13,6 +13,7 @@
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
+import { withActor, type WithRoom } from '../ports/stored-names.ts';
 import { type TableOf, recordValue } from '../ports/tables.ts';
 import { isRetryable, type Refusal } from '../protocol/index.ts';
 import { fullJitter } from '../structures/retry.ts';
@@ -33,7 +34,7 @@ export const PEER_BYTES_MAX: number = 4 * 1024 * 1024;
 const ACK_WAIT: Millis = 1000;
 const WAIT_BASE: Millis = 1000;
 const WAIT_MAX: Millis = 60_000;
-const TABLE: TableOf<'peer-outbox', Omit<Pending, Transient>> = 'peer-outbox';
+const TABLE: TableOf<'peer-outbox', WithRoom<Omit<Pending, Transient>>> = 'peer-outbox';
 /** Separate from the message, so that a redelivery does not rewrite it. */
 const TRIES_TABLE: TableOf<'peer-tries', Pick<Pending, 'redeliveries' | 'history'>> = 'peer-tries';
 
@@ -45,7 +46,7 @@ type Transient = 'bytes' | 'redeliveries' | 'timer' | 'withheld';
 interface Peer {
   pending: number;
   bytes: number;
-  readonly byRoom: Map<string, number>;
+  readonly byActor: Map<string, number>;
   /** The queued messages by ordering key. The first of each is in flight. */
   readonly lines: Map<string, Pending[]>;
 }
@@ -88,15 +89,15 @@ export class Outbox {
     data: string,
     batch: Batch,
   ): { readonly pending: Pending; readonly isFirst: boolean } {
-    const { envelope, room, order, gated, history } = message;
+    const { envelope, actor, order, gated, history } = message;
     const text = canonicalMessage(envelope, data);
     const tries = history.length === 0 ? '[]' : canonicalJson(history, 1);
-    const record = `{"envelope":${text},"gated":${gated},"history":${tries},"order":${canonicalJson(order)},"room":${canonicalJson(room)}}`;
+    const record = `{"envelope":${text},"gated":${gated},"history":${tries},"order":${canonicalJson(order)},"room":${canonicalJson(actor)}}`;
     batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, envelope.id, record);
 
     const pending: Pending = {
       envelope,
-      room,
+      actor,
       order,
       gated,
       history,
@@ -110,7 +111,7 @@ export class Outbox {
 
   load(table: string, key: string, value: Json, chars: number): void {
     if (table === TABLE) {
-      const stored = recordValue(TABLE, value);
+      const stored = withActor<Omit<Pending, Transient>>(recordValue(TABLE, value));
       // `dependsOn` is cleared, because the commit that the message depended on is durable, or this
       // record would not exist.
       const envelope = { ...stored.envelope, dependsOn: 0 };
@@ -211,7 +212,7 @@ export class Outbox {
    */
   revoke(actor: string, idempotencyKey: string, batch: Batch): readonly Ended[] {
     const all = [...this.#pending.values()].filter(
-      (each) => each.room === actor && each.envelope.idempotencyKey === idempotencyKey,
+      (each) => each.actor === actor && each.envelope.idempotencyKey === idempotencyKey,
     );
     return all.map((each) => this.#end(each, null, batch));
   }
@@ -223,7 +224,7 @@ export class Outbox {
   holds(actor: string): boolean {
     if (this.#overfullPeers === 0) return false;
     for (const peer of this.#peers.values()) {
-      if (isOverfull(peer) && peer.byRoom.has(actor)) return true;
+      if (isOverfull(peer) && peer.byActor.has(actor)) return true;
     }
     return false;
   }
@@ -232,8 +233,8 @@ export class Outbox {
   actorsSendingTo(matchesPeer: (audience: string) => boolean): ReadonlySet<string> {
     if (this.#peers.size === 0) return NO_ACTORS;
     const actors = new Set<string>();
-    for (const [audience, { byRoom }] of this.#peers) {
-      if (matchesPeer(audience)) for (const actor of byRoom.keys()) actors.add(actor);
+    for (const [audience, { byActor }] of this.#peers) {
+      if (matchesPeer(audience)) for (const actor of byActor.keys()) actors.add(actor);
     }
     return actors;
   }
@@ -243,10 +244,10 @@ export class Outbox {
   }
 
   #add(pending: Pending): boolean {
-    const { envelope, room, order, bytes } = pending;
+    const { envelope, actor, order, bytes } = pending;
     let peer = this.#peers.get(envelope.audience);
     if (peer === undefined) {
-      peer = { pending: 0, bytes: 0, byRoom: new Map(), lines: new Map() };
+      peer = { pending: 0, bytes: 0, byActor: new Map(), lines: new Map() };
       this.#peers.set(envelope.audience, peer);
     }
 
@@ -254,7 +255,7 @@ export class Outbox {
     this.#pending.set(envelope.id, pending);
     peer.pending += 1;
     peer.bytes += bytes;
-    peer.byRoom.set(room, (peer.byRoom.get(room) ?? 0) + 1);
+    peer.byActor.set(actor, (peer.byActor.get(actor) ?? 0) + 1);
     if (!wasOverfull && isOverfull(peer)) this.#overfullPeers += 1;
 
     if (order === null) return true;
@@ -270,15 +271,15 @@ export class Outbox {
   }
 
   #end(pending: Pending, refusal: Refusal | null, batch: Batch): Ended {
-    const { envelope, room, order, bytes } = pending;
+    const { envelope, actor, order, bytes } = pending;
     const peer = this.#peers.get(envelope.audience)!;
     const wasOverfull = isOverfull(peer);
     this.#pending.delete(envelope.id);
     peer.pending -= 1;
     peer.bytes -= bytes;
-    const left = peer.byRoom.get(room)! - 1;
-    if (left === 0) peer.byRoom.delete(room);
-    else peer.byRoom.set(room, left);
+    const left = peer.byActor.get(actor)! - 1;
+    if (left === 0) peer.byActor.delete(actor);
+    else peer.byActor.set(actor, left);
     if (wasOverfull && !isOverfull(peer)) this.#overfullPeers -= 1;
     if (peer.pending === 0) this.#peers.delete(envelope.audience);
 

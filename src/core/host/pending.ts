@@ -4,7 +4,7 @@ import type { Envelope, Refusal } from '../protocol/index.ts';
 
 export interface Pending {
   readonly envelope: Envelope;
-  readonly room: string;
+  readonly actor: string;
   /** The contract and the value of its ordering key, or null if it is unordered. */
   readonly order: string | null;
   /** True if its contract requires an approval from the policy gate. */

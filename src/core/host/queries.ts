@@ -17,7 +17,7 @@ const LETTERS_PAGE_CHARS_MAX = 256 * 1024;
 const COUNT_PAGE = 500;
 
 export interface Query {
-  readonly room: string;
+  readonly actor: string;
   readonly asked: unknown;
   /** Set if the store answers instead of the actor. */
   readonly read: StoreQuery | null;
@@ -62,7 +62,7 @@ export class Queries {
         query,
         cause ??
           new ClosedError(
-            `host ${this.#options.host} is ${this.#phase()}: reopen it to query ${query.room}`,
+            `host ${this.#options.host} is ${this.#phase()}: reopen it to query ${query.actor}`,
           ),
       );
     }
@@ -74,20 +74,20 @@ export class Queries {
       if (query.isReading === true) {
         this.#fail(
           query,
-          new ClosedError(`host ${this.#options.host} was closed before ${query.room} answered`),
+          new ClosedError(`host ${this.#options.host} was closed before ${query.actor} answered`),
         );
       }
     }
   }
 
   #answer(query: Query, loaded: Incarnation): void {
-    const { room, asked, read } = query;
-    const slot = loaded.actors.get(room);
+    const { actor, asked, read } = query;
+    const slot = loaded.actors.get(actor);
     let answer: unknown;
     try {
       assert(
-        slot !== undefined || room === own.HOST_ACTOR,
-        `host ${this.#options.host} has no actor named ${room}`,
+        slot !== undefined || actor === own.HOST_ACTOR,
+        `host ${this.#options.host} has no actor named ${actor}`,
       );
       if (read !== null) {
         return this.#read(query, loaded, read, (records) => records.map(parseRecord));
@@ -98,7 +98,7 @@ export class Queries {
       // from the store.
       const question = asked as own.HostQuestion;
       if (slot !== undefined) {
-        answer = slot.room.query(asked);
+        answer = slot.actor.query(asked);
       } else if (question.kind === 'retrying') {
         answer = {
           kind: 'retrying',
@@ -190,14 +190,14 @@ export class Queries {
     read: StoreQuery,
     decode: (records: readonly StoredWrite[]) => unknown,
   ): void {
-    this.#checkOpen(read.room);
+    this.#checkOpen(read.actor);
     this.#fetch(query, loaded, read, (records) => this.#finish(query, () => decode(records)));
   }
 
-  #checkOpen(room: string): void {
+  #checkOpen(actor: string): void {
     if (this.#phase() !== 'open') {
       throw new ClosedError(
-        `host ${this.#options.host} is ${this.#phase()}: reopen it to read ${room}`,
+        `host ${this.#options.host} is ${this.#phase()}: reopen it to read ${actor}`,
       );
     }
   }

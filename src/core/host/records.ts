@@ -12,9 +12,9 @@ export function* parseRecords(records: readonly StoredWrite[]): Iterable<StoredR
   for (const record of records) yield parseRecord(record);
 }
 
-export function checkVersion({ room, table, key, version }: StoredWrite, known: number): void {
+export function checkVersion({ actor, table, key, version }: StoredWrite, known: number): void {
   if (version <= known) return;
   throw new NewerStoreError(
-    `record ${room}/${table}/${key} has version ${version}, but this program reads up to version ${known}: open it with the newer version that wrote it`,
+    `record ${actor}/${table}/${key} has version ${version}, but this program reads up to version ${known}: open it with the newer version that wrote it`,
   );
 }

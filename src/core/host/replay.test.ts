@@ -17,7 +17,7 @@ const id = (n: number): Id => `${HOST}00000001${n.toString(16).padStart(12, '0')
 
 type InputHandler = (input: ActorInput, context: Context, out: Effects) => void;
 
-/** A room that counts, draws, audits and starts something; `does` takes its place. */
+/** An actor that counts, draws, audits and starts something; `does` takes its place. */
 function actor(does: InputHandler = counts): () => Actor {
   return () => ({
     name: 'counter',
@@ -75,7 +75,7 @@ function written(): { life: JournaledIncarnation; entries: LedgerEntry[] } {
       subject: key,
     };
     const envelope = makeEnvelope(Counted, { key }, said);
-    // To a room of this host, and to another host; the last one had been sent before, by hand.
+    // To an actor of this host, and to another host; the last one had been sent before, by hand.
     const outbox =
       i === 0 ? envelope : { room: 'counter', order: null, gated: false, history: [], envelope };
     const again = { room: 'counter', order: null, gated: false, history: [{}], envelope };
@@ -91,23 +91,23 @@ function written(): { life: JournaledIncarnation; entries: LedgerEntry[] } {
         },
       ],
       writes: [
-        { room: 'counter', table: 'count', key, version: 1, value },
+        { actor: 'counter', table: 'count', key, version: 1, value },
         {
-          room: 'host',
+          actor: 'host',
           table: 'activity',
           key: `counter/${key}`,
           version: 1,
           value: JSON.stringify(intent),
         },
         {
-          room: 'host',
+          actor: 'host',
           table: i === 0 ? 'outbox' : 'peer-outbox',
           key,
           version: 1,
           value: JSON.stringify(outbox),
         },
         {
-          room: 'host',
+          actor: 'host',
           table: 'peer-outbox',
           key: 'again',
           version: 1,
@@ -150,7 +150,7 @@ function entry(index: number, commit: number, of: Id, time: number, body: Json):
 const replayed = (does?: InputHandler, over: Partial<JournaledIncarnation> = {}) => {
   const { life, entries } = written();
   return replay({
-    rooms: [actor(does)],
+    actors: [actor(does)],
     seed: 'seed',
     host: HOST,
     life: { ...life, ...over },
@@ -305,7 +305,7 @@ describe('replaying the journal of one host lifetime', () => {
 
   it('reports a recorded actor that this build does not know', () => {
     const { life, entries } = written();
-    expect(replay({ rooms: [], seed: 'seed', host: HOST, life, entries })).toMatchObject({
+    expect(replay({ actors: [], seed: 'seed', host: HOST, life, entries })).toMatchObject({
       divergence: { expected: 'an actor named counter', actual: 'no such actor in this build' },
     });
   });

@@ -38,7 +38,7 @@ export function actorRandom(
 }
 
 export interface ReplayOptions {
-  readonly rooms: readonly (() => Actor)[];
+  readonly actors: readonly (() => Actor)[];
   readonly seed: string;
   readonly host: string;
   /** The journal of the incarnation to replay. */
@@ -76,7 +76,7 @@ const HOST = 'host';
 const UNRECORDED_ID = 'f'.repeat(32) as Id;
 
 interface Slot {
-  readonly room: Actor;
+  readonly actor: Actor;
   readonly random: Random;
 }
 
@@ -85,14 +85,14 @@ interface DecodedEntry {
   readonly body: Uint8Array | null;
 }
 
-export function replay({ rooms, seed, host, life, entries }: ReplayOptions): Replayed {
+export function replay({ actors, seed, host, life, entries }: ReplayOptions): Replayed {
   const { incarnation, records, commits, gaps } = life;
   if (gaps.length > 0 || records === null) return { kind: 'refused', gaps };
 
   const slots = new Map<string, Slot>();
-  for (const make of rooms) {
-    const room = make();
-    slots.set(room.name, { room, random: actorRandom(seed, host, room.name, incarnation) });
+  for (const make of actors) {
+    const actor = make();
+    slots.set(actor.name, { actor, random: actorRandom(seed, host, actor.name, incarnation) });
   }
 
   const ledger = new Map<number, DecodedEntry[]>();
@@ -177,7 +177,7 @@ function feedAll(
 }
 
 function feed(
-  { room, random }: Slot,
+  { actor, random }: Slot,
   { input, at, causation, ids }: JournalInput,
   {
     host,
@@ -188,12 +188,12 @@ function feed(
 ): void {
   let idsUsed = 0;
   const nextId = (): Id => ids[idsUsed++] ?? UNRECORDED_ID;
-  const collector = new Collector(room.name, room.recordVersion, nextId);
+  const collector = new Collector(actor.name, actor.recordVersion, nextId);
   const effects = collector.begin(batch, causation, at, input.kind === 'load');
   if (input.kind === 'load') {
-    room.load(actorRecords(records, room), at, effects);
+    actor.load(actorRecords(records, actor), at, effects);
   } else {
-    room.handle(
+    actor.handle(
       input as ActorInput,
       { now: at, random, nextId, host, incarnation, causation },
       effects,
@@ -205,8 +205,8 @@ function* actorRecords(
   records: NonNullable<JournaledIncarnation['records']>,
   { name, coldTables }: Actor,
 ): Iterable<StoredRecord> {
-  for (const { room, table, key, version, value } of records) {
-    if (room === name && coldTables?.includes(table) !== true) {
+  for (const { actor, table, key, version, value } of records) {
+    if (actor === name && coldTables?.includes(table) !== true) {
       yield { table, key, version, value: JSON.parse(value) as Json };
     }
   }
@@ -235,8 +235,8 @@ function compareWrites(commit: JournaledCommit, batch: Batch): Difference | null
 function compareRecords(commit: JournaledCommit, batch: Batch): Difference | null {
   const actorRecordValues = (writes: Iterable<RecordWrite>): Map<string, string> => {
     const found = new Map<string, string>();
-    for (const { room, table, key, value } of writes) {
-      if (room !== HOST) found.set(`${room}/${table}/${key}`, value ?? 'deleted');
+    for (const { actor, table, key, value } of writes) {
+      if (actor !== HOST) found.set(`${actor}/${table}/${key}`, value ?? 'deleted');
     }
     return found;
   };
@@ -260,13 +260,13 @@ function compareRecords(commit: JournaledCommit, batch: Batch): Difference | nul
  */
 function compareIntents(commit: JournaledCommit, batch: Batch): Difference | null {
   const intents = new Map<string, string>();
-  for (const { room, table, key, value } of commit.writes) {
-    if (room !== HOST || table !== 'activity' || value === null) continue;
+  for (const { actor, table, key, value } of commit.writes) {
+    if (actor !== HOST || table !== 'activity' || value === null) continue;
     const { name, kind, fence, payload, cancelled } = JSON.parse(value) as Record<string, Json>;
     if (cancelled !== true) intents.set(key, canonicalJson({ name, kind, fence, payload }));
   }
 
-  const last = new Map(batch.orders.map((order) => [`${order.room}/${order.key}`, order]));
+  const last = new Map(batch.orders.map((order) => [`${order.actor}/${order.key}`, order]));
   for (const [at, order] of last) {
     if (order.kind === 'cancel') continue;
     const { name, kind, fence, payload } = order.activity;
@@ -300,9 +300,9 @@ function compareIntents(commit: JournaledCommit, batch: Batch): Difference | nul
  */
 function compareMessages(commit: JournaledCommit, batch: Batch): Difference | null {
   const stored = commit.writes.flatMap(
-    ({ room, table, value }): { readonly what: string; readonly text: string }[] => {
+    ({ actor, table, value }): { readonly what: string; readonly text: string }[] => {
       const isOutbox = table === 'outbox' || table === 'peer-outbox';
-      if (room !== HOST || value === null || !isOutbox) return [];
+      if (actor !== HOST || value === null || !isOutbox) return [];
       const record = JSON.parse(value) as {
         readonly envelope?: Envelope;
         readonly history?: readonly unknown[];
@@ -315,11 +315,11 @@ function compareMessages(commit: JournaledCommit, batch: Batch): Difference | nu
   );
 
   const revoked = new Set(batch.sends.flatMap(({ draft }) => draft.revokes ?? []));
-  for (const { room, draft, causation, data } of batch.sends) {
+  for (const { actor, draft, causation, data } of batch.sends) {
     const { durability, risk, type } = draft.contract;
     if (durability !== 'durable') continue;
     const replayed = messageText(
-      room,
+      actor,
       type,
       { ...draft, causation: draft.causation === undefined ? causation : draft.causation },
       data ?? canonicalJson(draft.data),
@@ -397,14 +397,14 @@ function incarnationEntries(
   });
 }
 
-function describeInput({ input, room }: JournalInput): string {
+function describeInput({ input, room: actor }: JournalInput): string {
   if (input.kind === 'message') {
-    return `message ${input.envelope.type} ${input.envelope.id} to ${room}`;
+    return `message ${input.envelope.type} ${input.envelope.id} to ${actor}`;
   }
-  if (input.kind === 'activity') return `outcome of ${input.key} for ${room}`;
-  if (input.kind === 'local') return `requests of ${input.requests[0]?.key} to ${room}`;
-  if (input.kind === 'records') return `records ${input.key} for ${room}`;
-  return input.kind === 'timer' ? `timer ${input.key} of ${room}` : `load of ${room}`;
+  if (input.kind === 'activity') return `outcome of ${input.key} for ${actor}`;
+  if (input.kind === 'local') return `requests of ${input.requests[0]?.key} to ${actor}`;
+  if (input.kind === 'records') return `records ${input.key} for ${actor}`;
+  return input.kind === 'timer' ? `timer ${input.key} of ${actor}` : `load of ${actor}`;
 }
 
 const TEXT_MAX = 400; // about one screen; the full records are in the store

@@ -20,7 +20,7 @@ interface Entry {
 }
 
 /** A timer's name is its actor's name, a NUL character, and the actor's key. */
-export function splitTimer(timer: string): readonly [room: string, key: string] {
+export function splitTimer(timer: string): readonly [actor: string, key: string] {
   const zero = timer.indexOf('\u0000');
   return [timer.slice(0, zero), timer.slice(zero + 1)];
 }

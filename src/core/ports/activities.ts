@@ -7,11 +7,11 @@ import type { Refusal } from '../protocol/index.ts';
 import type { Activity, ActivityOutcome } from './actor.ts';
 
 /**
- * An activity as the host starts it. `room` names the requesting actor, and `causation` is the id
+ * An activity as the host starts it. `actor` is the one that requested it, and `causation` is the id
  * of the message that led to it.
  */
 export interface ActivityRequest extends Activity {
-  readonly room: string;
+  readonly actor: string;
   readonly key: string;
   /**
    * Stays the same when an idempotent activity runs again. Built from the realm, host, actor, key

@@ -244,7 +244,7 @@ export interface Effects {
  *
  * @example
  * ```ts
- * const echo: Room = {
+ * const echo: Actor = {
  *   name: 'echo',
  *   recordVersion: 1,
  *   contracts: [Ping],

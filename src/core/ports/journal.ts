@@ -15,6 +15,7 @@ import type { RecordWrite, StoredWrite } from './store.ts';
 export type JournalClass = 'full' | 'window' | 'none';
 
 export interface JournalInput {
+  /** The actor. An input is stored and hashed in this shape, so the field keeps its stored name. */
   readonly room: string;
   /**
    * `load` means that the actor was rebuilt from the records that the store returned when it was

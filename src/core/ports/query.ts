@@ -16,6 +16,7 @@ export interface QueryFilter {
 }
 
 export interface QueryRequest {
+  /** The actor, under the name that the public `find` takes. */
   readonly room: string;
   readonly table: string;
   /**

@@ -13,7 +13,7 @@ export type Survives = 'nothing' | 'process-kill' | 'os-crash' | 'node-loss';
 
 export interface RecordWrite {
   /** The actor's name, or `host` for the host's own records. */
-  readonly room: string;
+  readonly actor: string;
   readonly table: string;
   readonly key: string;
   readonly version: number;
@@ -41,9 +41,9 @@ export interface Commit {
   readonly entries: readonly LedgerDraft[];
 }
 
-export type TableName = readonly [room: string, table: string];
+export type TableName = readonly [actor: string, table: string];
 
-export type StoreQuery = RecordQuery & { readonly room: string };
+export type StoreQuery = RecordQuery & { readonly actor: string };
 
 /** `answers` has one list of records for each query, and is empty after an error. */
 export type RecordsRead = (

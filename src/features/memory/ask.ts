@@ -3,4 +3,4 @@ import { memory } from '../../core/contracts/index.ts';
 import { type ActorAsker, actorAsker } from '../../platform/ask.ts';
 import type { MemoryQueries } from './core/index.ts';
 
-export const askMemory: ActorAsker<MemoryQueries> = actorAsker(memory.MEMORY_ROOM);
+export const askMemory: ActorAsker<MemoryQueries> = actorAsker(memory.MEMORY_ACTOR);

@@ -97,6 +97,6 @@ export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
  * - per table for all other records.
  */
 export const encryptionSegment: SegmentResolver = (actor, table, key) =>
-  actor === memory.MEMORY_ROOM && (table === 'log' || table === memory.ENGRAM_TABLE)
+  actor === memory.MEMORY_ACTOR && (table === 'log' || table === memory.ENGRAM_TABLE)
     ? `${table} ${key.slice(0, 16)}`
     : `${actor} ${table}`;

@@ -53,7 +53,7 @@ export function readMemoryVersion({ store }: StoredMemory): string {
   const query =
     "SELECT count(*) || '.' || total(octet_length(value)) AS version FROM main.record WHERE room = ?";
   return withSnapshot(store, (database) =>
-    String(database.prepare(query).get(memory.MEMORY_ROOM)!['version']),
+    String(database.prepare(query).get(memory.MEMORY_ACTOR)!['version']),
   );
 }
 
@@ -67,7 +67,7 @@ function memoryHostsNamed(name: string, hosts: readonly StoredHost[]): readonly 
   return named.filter(
     ({ realm, store }) =>
       realm === MEMORY_REALM ||
-      readStore(store, [[memory.MEMORY_ROOM, 'scope']]).records.length > 0,
+      readStore(store, [[memory.MEMORY_ACTOR, 'scope']]).records.length > 0,
   );
 }
 

@@ -213,7 +213,7 @@ export async function purgeAndRotate(
   // In an unencrypted store, purging the markers rewrites no other record, so the large tables need
   // not be read.
   const large = ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE].map(
-    (table) => [memory.MEMORY_ROOM, table] as const,
+    (table) => [memory.MEMORY_ACTOR, table] as const,
   );
   const isPlainErasure = keys === null && shouldDrop === isErasureMark;
   const skippedTables = isPlainErasure ? [...large, [HOST_ACTOR, 'seen'] as const] : [];
@@ -221,7 +221,7 @@ export async function purgeAndRotate(
     { path: join(home, 'hosts', host, 'store.db'), realm, host },
     sealing,
     (records) => {
-      const drop = records.filter((each) => each.room === memory.MEMORY_ROOM && shouldDrop(each));
+      const drop = records.filter((each) => each.actor === memory.MEMORY_ACTOR && shouldDrop(each));
       if (drop.length === 0 && !all) return null;
       // The index has the text too. It does not see what this purge drops, so it can be kept only
       // if that is just markers.
@@ -234,7 +234,7 @@ export async function purgeAndRotate(
       // here.
       const used = new Set([
         ...(keys?.segments ?? []),
-        ...records.map(({ room, table, key }) => encryptionSegment(room, table, key)!),
+        ...records.map(({ actor, table, key }) => encryptionSegment(actor, table, key)!),
       ]);
       used.delete(AUTHOR);
       used.delete(VECTOR_SEGMENT);
@@ -285,7 +285,7 @@ export function committedRecords(options: MemoryOptions): readonly StoredWrite[]
   if (!existsSync(path)) return [];
   const keys = encryptionKeys(options);
   const { records } = readStore(path);
-  const own = records.filter(({ room }) => room === memory.MEMORY_ROOM);
+  const own = records.filter(({ actor }) => actor === memory.MEMORY_ACTOR);
   return decodeRecords(keys === null ? own : decryptSegmentRecords(own, keys, encryptionSegment));
 }
 

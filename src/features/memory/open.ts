@@ -24,7 +24,7 @@ import { checkIndexFormat, deleteIndexFile } from './io/recall/index-file.ts';
 import { MemoryIndex } from './io/recall/memory-index.ts';
 import { MEMORY_REALM } from './location.ts';
 import { memoryActivities } from './activities.ts';
-import { CannotStart, openHost, type OpenHost } from '../../platform/open-host.ts';
+import { CannotStart, startHost, type OpenHost } from '../../platform/open-host.ts';
 import { openActiveGate } from '../../platform/policy/policy.ts';
 import { checkedMemoryOptions, type CheckedOptions, type MemoryOptions } from './options.ts';
 import { memoryCommands } from './remote.ts';
@@ -62,7 +62,7 @@ export { type Sharing, sharing } from './sync/sharing.ts';
  *
  * @throws InvalidOptionError if an option is unknown or has an invalid value.
  * @throws MemoryRefused if the memory is encrypted and no passphrase is given. Also rejects in the
- *   same cases as `openHost`.
+ *   same cases as `startHost`.
  * @example
  * const memory = await openMemory({ home: '.skein' });
  * await memory.learn({ text: 'the build needs Node 24' });
@@ -248,14 +248,14 @@ function openMemoryHost(
   const { home, realm = MEMORY_REALM, peers = 'none', config = {} } = options;
   const { store, index, vectors, scrubber, metrics, streams, link, damage, opened, ready } =
     services;
-  return openHost({
+  return startHost({
     realm,
     name: identity.name,
-    rooms: [actor],
+    actors: [actor],
     home,
     peers,
     ...(options.nats === undefined ? {} : { nats: options.nats }),
-    rules: [{ kind: 'effect', name: `${memory.MEMORY_ROOM}.*` }],
+    rules: [{ kind: 'effect', name: `${memory.MEMORY_ACTOR}.*` }],
     policy: () => gate,
     activities: {
       table: memoryActivities({
@@ -438,7 +438,7 @@ function documentFolds({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> 
 function createPolicyCheck(home: string): Gate {
   const files = new PolicyFiles(home);
   const own = {
-    name: `${memory.MEMORY_ROOM}.*`,
+    name: `${memory.MEMORY_ACTOR}.*`,
     principal: '*',
     verdict: 'allow',
     reason: 'own-work',

@@ -27,7 +27,7 @@ export class MemoryRecords implements RecordSource {
 
   get(table: string, key: string): Json | null {
     if (!isKey(key)) return null;
-    const [record] = this.#read({ room: memory.MEMORY_ROOM, table, keys: [key] });
+    const [record] = this.#read({ actor: memory.MEMORY_ACTOR, table, keys: [key] });
     return record === undefined ? null : this.#decode(record);
   }
 
@@ -41,7 +41,7 @@ export class MemoryRecords implements RecordSource {
     for (let from = after; page.length < limit;) {
       const wanted = limit - page.length;
       const range = { prefix, limit: wanted, ...(from === undefined ? {} : { after: from }) };
-      const stored = this.#read({ room: memory.MEMORY_ROOM, table, ...range });
+      const stored = this.#read({ actor: memory.MEMORY_ACTOR, table, ...range });
       for (const record of stored) {
         const value = this.#decode(record);
         if (value !== null) page.push({ key: record.key, value });

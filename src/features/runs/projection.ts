@@ -35,7 +35,7 @@ export class RunProjection {
       this.#probes.clear();
     }
     for (const write of writes) {
-      if (write.room !== work.WORK_ROOM) continue;
+      if (write.actor !== work.RUN_ACTOR) continue;
       this.changes += 1;
       if (write.table === RUN_TABLE) {
         this.#run = parseRecord(RUN_TABLE, write);

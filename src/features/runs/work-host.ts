@@ -19,7 +19,7 @@ import {
   type SleepReporter,
 } from '../../runtime/embedded/index.ts';
 import { WorkActor } from './core/work-actor.ts';
-import { openHost, type OpenHost } from '../../platform/open-host.ts';
+import { startHost, type OpenHost } from '../../platform/open-host.ts';
 import { RunProjection } from './projection.ts';
 import type { RunView } from './types.ts';
 
@@ -90,22 +90,22 @@ export class WorkHost {
     const { places, run, telemetry, halts, scopes, record = false, ...activities } = this.#options;
     const { realm, host } = this.#identity;
     this.#sleeps = reportSleeps((ms) => this.#reportSleep(ms));
-    this.#host = await openHost({
+    this.#host = await startHost({
       realm,
       name: host,
-      rooms: [() => new WorkActor()],
+      actors: [() => new WorkActor()],
       home: places.home,
       directory: places.runDirectory(run),
       label: `run/${run}`,
       peers: 'none',
       activities,
-      // Starting the run authorizes the activities of its actor, which is named `WORK_ROOM`. This
+      // Starting the run authorizes the activities of its actor, which is named `RUN_ACTOR`. This
       // is the only rule, so the policy gate denies everything else.
       rules: [
         {
           kind: 'effect',
-          name: `${work.WORK_ROOM}.*`,
-          principal: `host:${realm}/${host}/${work.WORK_ROOM}`,
+          name: `${work.RUN_ACTOR}.*`,
+          principal: `host:${realm}/${host}/${work.RUN_ACTOR}`,
         },
       ],
       halts,
@@ -148,7 +148,7 @@ export class WorkHost {
     const sourceField = AUTOMATIC_MESSAGES.has(contract.type)
       ? {}
       : { source: `agent:${realm}/operator` };
-    await this.#host!.say(contract, data, { ...sourceField, subject: work.WORK_ROOM, priority: 0 });
+    await this.#host!.say(contract, data, { ...sourceField, subject: work.RUN_ACTOR, priority: 0 });
   }
 
   /** Why the host is halted, or '' if it is not. */

@@ -5,8 +5,8 @@
 import type { DeadLetter } from '../../core/contracts/host.ts';
 
 /** Why a retry of this letter would never be delivered, or null. */
-export function findRemovedReceiver({ key, type, room }: DeadLetter): string | null {
-  if (room !== 'fleet' || !/^(?:fleet\.(?:intent|event|state)\.[a-z]+\.v1)?$/.test(type)) {
+export function findRemovedReceiver({ key, type, room: actor }: DeadLetter): string | null {
+  if (actor !== 'fleet' || !/^(?:fleet\.(?:intent|event|state)\.[a-z]+\.v1)?$/.test(type)) {
     return null;
   }
   return `${key} is a message between standalone shards, which no longer run. A fleet takes over their entities and open requests without it, so drop it`;

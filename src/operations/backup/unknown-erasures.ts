@@ -59,8 +59,8 @@ function isSameFleet(local: string, restored: string): boolean {
 /** A contract that names users is enough, because a source reads its later records again. */
 function hasUsers(directory: string): boolean {
   const [links, outlines] = queryStore(join(directory, 'store.db'), [
-    { room: FLOW_ACTOR, table: USER_TABLE, prefix: 'user/', limit: 1 },
-    { room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] },
+    { actor: FLOW_ACTOR, table: USER_TABLE, prefix: 'user/', limit: 1 },
+    { actor: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] },
   ]);
   const namesUsers = outlines!.some(
     ({ value }) => Object.keys((JSON.parse(value) as StoredOutline).users ?? {}).length > 0,

@@ -259,13 +259,13 @@ function entryAuthor(
   { kind, host }: LedgerHeader,
   body: Readonly<Record<string, unknown>>,
 ): string {
-  const { agent, room, name } = body;
+  const { agent, room: actor, name } = body;
   if (kind === 'activity.intent' || kind === 'activity.outcome') {
-    return `${String(room)} (${String(name)})`;
+    return `${String(actor)} (${String(name)})`;
   }
   return typeof agent === 'string'
-    ? `${work.WORK_ROOM} (agent ${agent})`
-    : `${work.WORK_ROOM} on ${host}`;
+    ? `${work.RUN_ACTOR} (agent ${agent})`
+    : `${work.RUN_ACTOR} on ${host}`;
 }
 
 /** A line that points to the run from which this one was forked, or null if it is not a fork. */

@@ -108,16 +108,16 @@ function recordsAfter(
 ): readonly StoredWrite[] {
   const state = new Map(
     (records ?? []).map((record) => [
-      `${record.room}\u0000${record.table}\u0000${record.key}`,
+      `${record.actor}\u0000${record.table}\u0000${record.key}`,
       record,
     ]),
   );
   for (const { sequence, writes } of commits) {
     if (sequence > last) break;
-    for (const { room, table, key, version, value } of writes) {
-      const at = `${room}\u0000${table}\u0000${key}`;
+    for (const { actor, table, key, version, value } of writes) {
+      const at = `${actor}\u0000${table}\u0000${key}`;
       if (value === null) state.delete(at);
-      else state.set(at, { room, table, key, version, value });
+      else state.set(at, { actor, table, key, version, value });
     }
   }
   return [...state.values()];
@@ -141,7 +141,7 @@ function findReplayMismatch(
   const incarnationLog = lives.at(-1)!;
   const commitWithoutInput = incarnationLog.commits.find(
     ({ inputs, writes }) =>
-      inputs.length === 0 && writes.some(({ room }) => room === work.WORK_ROOM),
+      inputs.length === 0 && writes.some(({ actor }) => actor === work.RUN_ACTOR),
   );
   if (commitWithoutInput !== undefined) {
     return `commit ${commitWithoutInput.sequence} changes the run but has no recorded input`;
@@ -173,7 +173,7 @@ function findReplayMismatch(
 /** Serializes the records of the run's actor for comparison. */
 function serializeRunRecords(records: readonly StoredWrite[]): string {
   const own = records
-    .filter(({ room }) => room === work.WORK_ROOM)
+    .filter(({ actor }) => actor === work.RUN_ACTOR)
     .map(({ table, key, value }) => `${table}/${key} ${value}`);
   return own.toSorted().join('\n');
 }
@@ -198,11 +198,11 @@ export async function writeFork(
     // Activities that were in flight at the fork point are marked cancelled, and the run's actor
     // decides what to do about them.
     const cancelled =
-      record.room === 'host' && record.table === 'activity'
+      record.actor === 'host' && record.table === 'activity'
         ? { ...(value as object), cancelled: true }
         : value;
     const key =
-      record.room === work.WORK_ROOM && record.table === 'run' && record.key === from
+      record.actor === work.RUN_ACTOR && record.table === 'run' && record.key === from
         ? run
         : record.key;
     return { ...record, key, value: canonicalJson(cancelled) };

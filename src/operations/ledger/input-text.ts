@@ -9,15 +9,15 @@ const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 
 
 export function inputLine({
   input,
-  room,
+  room: actor,
 }: JournalInput): Pick<ExplanationLine, 'kind' | 'who' | 'what'> {
   if (input.kind === 'message') {
     const { type, id, source } = input.envelope;
-    return { kind: 'observed', who: source, what: `${type} (message ${id}) reached ${room}` };
+    return { kind: 'observed', who: source, what: `${type} (message ${id}) reached ${actor}` };
   }
   if (input.kind === 'activity') {
     const { outcome } = input;
-    const flowText = room === 'flow' ? formatFlowOutcome(outcome) : null;
+    const flowText = actor === 'flow' ? formatFlowOutcome(outcome) : null;
     if (flowText !== null) return { kind: 'observed', who: input.key, what: flowText };
     const detail =
       outcome.status === 'done'

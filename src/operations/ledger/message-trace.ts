@@ -181,7 +181,7 @@ export class Trace {
 
   /** Adds a journaled input to `outcomes`, `steps` or `messages`, depending on its kind. */
   #addInput(host: string, journalInput: PlacedInput): void {
-    const { input, at, incarnation, commit, room } = journalInput;
+    const { input, at, incarnation, commit, room: actor } = journalInput;
     if (input.kind === 'activity') {
       const step = `${host} ${outcomeId(incarnation, commit, input.key)}`;
       if (this.#markSeen(step)) {
@@ -193,7 +193,7 @@ export class Trace {
       }
     }
     if (input.kind !== 'message' && input.kind !== 'local') return;
-    const name = `${host} ${incarnation}/${commit} ${room} ${input.kind === 'local' ? journalInput.place : input.envelope.id}`;
+    const name = `${host} ${incarnation}/${commit} ${actor} ${input.kind === 'local' ? journalInput.place : input.envelope.id}`;
     // A running handler sends requests to its flow, for example to store a step's result. A
     // request's `key` is `<agent>/<message id>`.
     const requests = handlerRequests(input);

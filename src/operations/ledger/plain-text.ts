@@ -24,14 +24,14 @@ const TASK_DECISIONS = ['merge', 'merging', 'reply'];
 
 /** The arrival of a message at `host`, or the result of an activity there. */
 export function plainInput(journalInput: JournalInput, host: string): string | undefined {
-  const { input, room } = journalInput;
+  const { input, room: actor } = journalInput;
   if (input.kind === 'message') {
     const { type } = input.envelope;
     if (isBuiltInType(type)) return undefined;
-    return `${contractName(type)} arrived at ${room === 'flow' ? '' : `${room} on `}${displayName(host)}`;
+    return `${contractName(type)} arrived at ${actor === 'flow' ? '' : `${actor} on `}${displayName(host)}`;
   }
   if (input.kind !== 'activity') return undefined;
-  if (room !== 'flow') return `${room}: ${input.key} ended: ${inputLine(journalInput).what}`;
+  if (actor !== 'flow') return `${actor}: ${input.key} ended: ${inputLine(journalInput).what}`;
   const { outcome } = input;
   const agent = input.key.split('/')[0]!;
   if (isBuiltInAgent(agent)) return undefined;

@@ -46,7 +46,7 @@ export function exchangeContracts(
         simulation,
         realm: REALM,
         host,
-        rooms: [() => sinkActor(contracts)],
+        actors: [() => sinkActor(contracts)],
         table: new Map(),
         gate,
         onAcknowledged: () => void (accepted += 1),

@@ -16,7 +16,7 @@ function request(name: string, key = 'key', more: Partial<ActivityRequest> = {})
     fence: 1,
     attempt: 1,
     deadline: null,
-    room: 'work',
+    actor: 'work',
     key,
     idempotencyKey: `k/${key}`,
     causation: null,

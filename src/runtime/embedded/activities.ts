@@ -232,7 +232,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       if (earlier?.decided === null) {
         assert(
           false,
-          `activity ${request.name} of ${request.room}/${request.key} is already running with fence ${request.fence}`,
+          `activity ${request.name} of ${request.actor}/${request.key} is already running with fence ${request.fence}`,
         );
       }
       const attempt: Attempt = {
@@ -250,8 +250,8 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       else earlier.successor = attempt;
       setDeadline(attempt, request.deadline);
     },
-    cancel(room, key, fence) {
-      const attempt = activeAttempts.get(attemptKey({ room, key, fence }));
+    cancel(actor, key, fence) {
+      const attempt = activeAttempts.get(attemptKey({ actor, key, fence }));
       if (attempt !== undefined) {
         stop(attempt, { status: 'cancelled', detail: 'stopped before it finished' });
       }
@@ -259,17 +259,17 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   };
 }
 
-/** Identifies an attempt by its actor (`room`), the activity's key and its fencing token. */
+/** Identifies an attempt by its actor, the activity's key and its fencing token. */
 function attemptKey({
-  room,
+  actor,
   key,
   fence,
 }: {
-  readonly room: string;
+  readonly actor: string;
   readonly key: string;
   readonly fence: number;
 }): string {
-  return `${room}\0${key}\0${fence}`;
+  return `${actor}\0${key}\0${fence}`;
 }
 
 function unknownActivityOutcome(table: ActivityTable, name: string): ActivityOutcome {

@@ -24,10 +24,10 @@ const RANKED_MAX = 2000; // records ranked by relevance per query, which takes a
 
 const SCHEMA = `
   CREATE TABLE record (
-    id INTEGER PRIMARY KEY, room TEXT NOT NULL, "table" TEXT NOT NULL, key TEXT NOT NULL,
-    version INTEGER NOT NULL, value TEXT NOT NULL, UNIQUE (room, "table", key)
+    id INTEGER PRIMARY KEY, actor TEXT NOT NULL, "table" TEXT NOT NULL, key TEXT NOT NULL,
+    version INTEGER NOT NULL, value TEXT NOT NULL, UNIQUE (actor, "table", key)
   ) STRICT;
-  CREATE INDEX newest ON record (room, "table");
+  CREATE INDEX newest ON record (actor, "table");
   CREATE VIRTUAL TABLE words USING fts5 (
     texts, content = '', contentless_delete = 1, tokenize = "unicode61 remove_diacritics 0", prefix = '2 3'
   );
@@ -54,13 +54,13 @@ export class SqliteQuery implements Query {
     this.#database.exec(SCHEMA);
     const prepare = (sql: string): StatementSync => this.#database.prepare(sql);
     this.#selectByKey = prepare(
-      'SELECT id, value FROM record WHERE room = ? AND "table" = ? AND key = ?',
+      'SELECT id, value FROM record WHERE actor = ? AND "table" = ? AND key = ?',
     );
     this.#selectById = prepare('SELECT key, version, value FROM record WHERE id = ?');
     this.#remove = prepare('DELETE FROM record WHERE id = ?');
     this.#removeWords = prepare('DELETE FROM words WHERE rowid = ?');
     this.#insert = prepare(
-      'INSERT INTO record (room, "table", key, version, value) VALUES (?, ?, ?, ?, ?) RETURNING id',
+      'INSERT INTO record (actor, "table", key, version, value) VALUES (?, ?, ?, ?, ?) RETURNING id',
     );
     this.#insertWords = prepare('INSERT INTO words (rowid, texts) VALUES (?, ?)');
   }
@@ -75,7 +75,7 @@ export class SqliteQuery implements Query {
       this.#isFullReload = true;
     }
     for (const write of writes) {
-      this.#buffered.set(JSON.stringify([write.room, write.table, write.key]), write);
+      this.#buffered.set(JSON.stringify([write.actor, write.table, write.key]), write);
     }
     if (this.#buffered.size > BUFFERED_MAX && !loaded) this.#index();
   }
@@ -108,7 +108,7 @@ export class SqliteQuery implements Query {
   }
 
   #runQuery(request: QueryRequest): QueryAnswer {
-    const { room, table, text = '', filters = [], limit, cursor, order = 'key' } = request;
+    const { room: actor, table, text = '', filters = [], limit, cursor, order = 'key' } = request;
     if (!Number.isInteger(limit) || limit < 1 || limit > LIMIT_MAX) {
       throw new QueryError('invalid', `limit must be 1 to ${LIMIT_MAX}, got ${limit}`);
     }
@@ -119,8 +119,8 @@ export class SqliteQuery implements Query {
       );
     }
     this.#index();
-    const conditions = ['room = ?', '"table" = ?'];
-    const values: SQLInputValue[] = [room, table];
+    const conditions = ['actor = ?', '"table" = ?'];
+    const values: SQLInputValue[] = [actor, table];
     for (const filter of filters) conditions.push(filterToSql(filter, values));
     const words = toSearchTerms(text);
     if (order === 'best') {
@@ -203,15 +203,15 @@ export class SqliteQuery implements Query {
     database.exec('BEGIN');
     try {
       if (this.#isFullReload) this.#removeStaleRecords();
-      for (const { room, table, key, version, value } of this.#buffered.values()) {
-        const old = this.#selectByKey.get(room, table, key) as
+      for (const { actor, table, key, version, value } of this.#buffered.values()) {
+        const old = this.#selectByKey.get(actor, table, key) as
           | { readonly id: number; readonly value: string }
           | undefined;
         if (old?.value === value) continue;
         if (old !== undefined) this.#removeRecord(old.id);
         const json = value === null ? null : (JSON.parse(value) as Json);
         if (json === null) continue;
-        const { id } = this.#insert.get(room, table, key, version, value) as { id: number };
+        const { id } = this.#insert.get(actor, table, key, version, value) as { id: number };
         this.#insertWords.run(id, [...stringsIn(json)].join('\n'));
       }
       database.exec('COMMIT');
@@ -224,8 +224,8 @@ export class SqliteQuery implements Query {
   }
 
   #removeStaleRecords(): void {
-    for (const row of this.#database.prepare('SELECT id, room, "table", key FROM record').all()) {
-      if (!this.#buffered.has(JSON.stringify([row['room'], row['table'], row['key']]))) {
+    for (const row of this.#database.prepare('SELECT id, actor, "table", key FROM record').all()) {
+      if (!this.#buffered.has(JSON.stringify([row['actor'], row['table'], row['key']]))) {
         this.#removeRecord(row['id'] as number);
       }
     }

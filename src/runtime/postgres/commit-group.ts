@@ -35,7 +35,7 @@ export interface Tenure {
   readonly range: MerkleRange;
 }
 
-type RecordAddress = [room: string, table: string, key: Uint8Array];
+type RecordAddress = [actor: string, table: string, key: Uint8Array];
 type EntryRow = [
   index: number,
   header: Uint8Array,
@@ -108,7 +108,7 @@ export class CommitGroup {
     this.#packet.add(commit, journal);
     this.last = commit.sequence;
     for (const write of commit.writes) {
-      this.#writes.set(`${write.room}\0${write.table}\0${write.key}`, write);
+      this.#writes.set(`${write.actor}\0${write.table}\0${write.key}`, write);
     }
   }
 
@@ -157,9 +157,9 @@ export class CommitGroup {
     });
     const puts: FinalizedGroup['puts'][number][] = [];
     const deletions: RecordAddress[] = [];
-    for (const { room, table, key, version, value } of this.#writes.values()) {
-      if (value === null) deletions.push([room, table, Buffer.from(key)]);
-      else puts.push([room, table, Buffer.from(key), version, Buffer.from(value)]);
+    for (const { actor, table, key, version, value } of this.#writes.values()) {
+      if (value === null) deletions.push([actor, table, Buffer.from(key)]);
+      else puts.push([actor, table, Buffer.from(key), version, Buffer.from(value)]);
     }
     const fence: FinalizedGroup['fence'] = [
       id,

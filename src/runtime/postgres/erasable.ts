@@ -100,12 +100,12 @@ export async function postgresErasable(
     // The aborted signal makes calls fail at once instead of waiting for an unavailable database.
     blobs: postgresBlobs(database, owner, AbortSignal.abort(), cipher),
     records: async (asked) => decryptRecords(cipher, await readRecords(database, host.id, asked)),
-    async keys([room, table], after, limit) {
+    async keys([actor, table], after, limit) {
       const sql =
         'SELECT key FROM skein.record WHERE host = $1 AND room = $2 AND "table" = $3 AND key > $4 ORDER BY key LIMIT $5';
       const rows = await database.query<{ key: Buffer }>(sql, [
         host.id,
-        room,
+        actor,
         table,
         Buffer.from(after),
         limit,

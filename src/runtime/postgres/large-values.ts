@@ -54,7 +54,7 @@ export function shareValues(inputs: string, whole: readonly RecordWrite[]): Shar
   const writes = whole.map((write) => {
     // A UTF-16 code unit takes at most three bytes.
     if (write.value === null || write.value.length * 3 < LARGE_VALUE_BYTES) return write;
-    const message = MESSAGE_IN_KEY[`${write.room}/${write.table}`]?.exec(write.key)?.[1];
+    const message = MESSAGE_IN_KEY[`${write.actor}/${write.table}`]?.exec(write.key)?.[1];
     if (message === undefined) return write;
     const add = (digest: string, value: Buffer): string => {
       const id = hash('sha256', message + digest).slice(0, ID_BYTES * 2);

@@ -188,11 +188,11 @@ async function checkJournal(
   }
   check.endLedger();
   await checkRowsUpToDigest();
-  const records = `SELECT room, "table", key, version, ${wholeValueSql('r')} AS value FROM skein.record r WHERE host = $1`;
+  const records = `SELECT room AS actor, "table", key, version, ${wholeValueSql('r')} AS value FROM skein.record r WHERE host = $1`;
   const written = [...check.written.values()];
   const byKey = `${records} AND (room, "table", key) IN (SELECT * FROM unnest($2::text[], $3::text[], $4::bytea[]))`;
   const keys = [
-    written.map(({ room }) => room),
+    written.map(({ actor }) => actor),
     written.map(({ table }) => table),
     written.map(({ key }) => Buffer.from(key)),
   ];

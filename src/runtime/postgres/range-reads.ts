@@ -57,7 +57,7 @@ export class RangeReads {
       RANGES,
       [
         this.#host,
-        queries.map(({ room }) => room),
+        queries.map(({ actor }) => actor),
         queries.map(({ table }) => table),
         byteaArray(ranges.map(([start]) => start)),
         byteaArray(ranges.map(([, stop]) => stop)),
@@ -66,9 +66,9 @@ export class RangeReads {
     );
     const answers = queries.map((): StoredWrite[] | null => []);
     for (const { n, key, version, value } of rows) {
-      const { room, table } = queries[n - 1]!;
+      const { actor, table } = queries[n - 1]!;
       if (value.startsWith(MARK)) answers[n - 1] = null;
-      else answers[n - 1]?.push({ room, table, key: key.toString(), version, value });
+      else answers[n - 1]?.push({ actor, table, key: key.toString(), version, value });
     }
     return answers;
   }

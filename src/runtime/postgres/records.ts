@@ -19,7 +19,7 @@ const TABLES = `WITH RECURSIVE found AS (
     UNION ALL SELECT next.* FROM found, LATERAL (
       SELECT room, "table" FROM skein.record WHERE host = $1 AND (room, "table") > (found.room, found."table")
       ORDER BY room, "table" LIMIT 1) next
-  ) SELECT * FROM found`;
+  ) SELECT room AS actor, "table" FROM found`;
 /**
  * No UTF-8 text contains this byte, so a prefix followed by it sorts after every key with that
  * prefix.
@@ -44,12 +44,12 @@ export async function readRecords(
   host: number,
   query: StoreQuery,
 ): Promise<StoredWrite[]> {
-  const { room, table } = query;
+  const { actor, table } = query;
   const select = async (condition: string, ...values: unknown[]): Promise<StoredWrite[]> => {
     const read = (value: string): Promise<RecordRow[]> =>
       from.query(`SELECT key, version, ${value} AS value ${OF_TABLE} AND ${condition}`, [
         host,
-        room,
+        actor,
         table,
         ...values,
       ]);
@@ -61,7 +61,7 @@ export async function readRecords(
       if (damaged !== undefined) throw lostValueError(table, damaged.key);
     }
     return rows.map(({ key, version, value }) => ({
-      room,
+      actor,
       table,
       key: key.toString(),
       version,
@@ -102,11 +102,13 @@ export async function readActiveRecords(
   cold: readonly TableName[],
 ): Promise<StoredWrite[]> {
   const records: StoredWrite[] = [];
-  for (const { room, table } of await from.query<{ room: string; table: string }>(TABLES, [host])) {
-    if (cold.some((name) => name[0] === room && name[1] === table)) continue;
+  for (const { actor, table } of await from.query<{ actor: string; table: string }>(TABLES, [
+    host,
+  ])) {
+    if (cold.some((name) => name[0] === actor && name[1] === table)) continue;
     for (let position = {}; ; position = { after: records.at(-1)!.key }) {
       const page = await readRecords(from, host, {
-        room,
+        actor,
         table,
         prefix: '',
         limit: PAGE,

@@ -14,7 +14,7 @@ import { takeOver } from './tenure.ts';
 
 /** SQL_ASCII is acceptable because it stores bytes unchanged. */
 const ENCODINGS = ['UTF8', 'SQL_ASCII'];
-const RECORD = { room: 'trial', table: 'trial', key: 'trial', version: 1, value: '"é – 語 🧶"' };
+const RECORD = { actor: 'trial', table: 'trial', key: 'trial', version: 1, value: '"é – 語 🧶"' };
 /** Matches Skein's own tables. The schema may also contain those of other programs. */
 const OWN_TABLES =
   '^(host|record|journal|blob|large_value|control|region_store|(cluster|control|fleet|history|ledger|memory|mesh|security)_[a-z_]+)$';

@@ -24,10 +24,10 @@ export async function withUnownedStore<T>(
     journal: 'contracts',
     mayOpen,
   });
-  const tables = 'SELECT DISTINCT room, "table" FROM skein.record WHERE host = $1';
-  const rows = await database.query<{ room: string; table: string }>(tables, [id]);
+  const tables = 'SELECT DISTINCT room AS actor, "table" FROM skein.record WHERE host = $1';
+  const rows = await database.query<{ actor: string; table: string }>(tables, [id]);
   // All tables are opened as cold, so that no records are loaded.
-  const coldTables = rows.map(({ room, table }): TableName => [room, table]);
+  const coldTables = rows.map(({ actor, table }): TableName => [actor, table]);
   const { incarnation } = await new Promise<Opened>((resolve, reject) =>
     store.open((error, opened) => (opened === null ? reject(error!) : resolve(opened)), coldTables),
   );

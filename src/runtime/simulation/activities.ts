@@ -146,7 +146,7 @@ export class SimActivities implements Activities {
       const { request } = running;
       if (
         running.orphan ||
-        request.room !== actor ||
+        request.actor !== actor ||
         request.key !== key ||
         request.fence !== fence
       ) {

@@ -44,7 +44,7 @@ export interface SimHostOptions {
   readonly realm: string;
   /** The host's id: 12 hexadecimal digits. */
   readonly host: string;
-  readonly rooms: readonly (() => Actor)[];
+  readonly actors: readonly (() => Actor)[];
   /** The simulated activities by name. */
   readonly table: ReadonlyMap<string, SimActivity>;
   readonly permit?: Permit;
@@ -196,7 +196,7 @@ export class SimHost {
     const host = new Host({
       realm: options.realm,
       host: options.host,
-      rooms: options.rooms,
+      actors: options.actors,
       ...this.#ports(currentLife),
       telemetry: { measure: () => {} },
       permit: options.permit ?? (() => null),

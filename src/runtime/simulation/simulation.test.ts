@@ -72,7 +72,7 @@ describe('the determinism guard', () => {
 function put(sequence: number): Commit {
   return {
     sequence,
-    writes: [{ room: 'r', table: 't', key: String(sequence), version: 1, value: '1' }],
+    writes: [{ actor: 'r', table: 't', key: String(sequence), version: 1, value: '1' }],
     entries: [],
   };
 }
@@ -216,7 +216,7 @@ describe('an activity whose host dies', () => {
       fence: 1,
       attempt: 1,
       deadline: null,
-      room: 'r',
+      actor: 'r',
       key: 'k',
       idempotencyKey: 'k/1',
       causation: null,

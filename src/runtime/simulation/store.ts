@@ -56,19 +56,19 @@ export class Records<T> {
   readonly #actors = new Map<string, Map<string, HighChurnMap<string, T>>>();
   /** The table used last, cached because writes to one table come together. */
   #last: {
-    readonly room: string;
+    readonly actor: string;
     readonly name: string;
     readonly table: HighChurnMap<string, T>;
   } | null = null;
 
-  table(room: string, name: string): HighChurnMap<string, T> {
+  table(actor: string, name: string): HighChurnMap<string, T> {
     const last = this.#last;
-    if (last !== null && last.name === name && last.room === room) return last.table;
-    let tables = this.#actors.get(room);
-    if (tables === undefined) this.#actors.set(room, (tables = new Map()));
+    if (last !== null && last.name === name && last.actor === actor) return last.table;
+    let tables = this.#actors.get(actor);
+    if (tables === undefined) this.#actors.set(actor, (tables = new Map()));
     let table = tables.get(name);
     if (table === undefined) tables.set(name, (table = new HighChurnMap()));
-    this.#last = { room, name, table };
+    this.#last = { actor, name, table };
     return table;
   }
 
@@ -112,7 +112,7 @@ export class SimDisk {
   apply(commit: Commit, incarnation: number): void {
     this.log?.push({ commit, incarnation });
     for (const write of commit.writes) {
-      const table = this.records.table(write.room, write.table);
+      const table = this.records.table(write.actor, write.table);
       if (write.value === null) table.delete(write.key);
       else table.set(write.key, write as StoredWrite);
     }
@@ -144,7 +144,7 @@ export class SimDisk {
       ...sound,
       value: sound.value.slice(0, place) + changed + sound.value.slice(place + 1),
     };
-    this.records.table(sound.room, sound.table).set(sound.key, spoilt);
+    this.records.table(sound.actor, sound.table).set(sound.key, spoilt);
     this.flipped = { sound, spoilt };
   }
 
@@ -153,7 +153,7 @@ export class SimDisk {
   }
 
   select(query: StoreQuery): readonly StoredWrite[] {
-    const table = this.records.table(query.room, query.table);
+    const table = this.records.table(query.actor, query.table);
     if ('keys' in query) return query.keys.flatMap((key) => table.get(key) ?? []);
     const records = [...table.values()].filter(({ key }) => isInRange(key, query));
     return records.toSorted((a, b) => compareKeys(a.key, b.key)).slice(0, query.limit);
@@ -175,7 +175,7 @@ export class SimDisk {
     const { sound, spoilt } = this.flipped;
     // The damage no longer matters if the record has been overwritten since.
     if (
-      this.record(sound.room, sound.table, sound.key) !== spoilt ||
+      this.record(sound.actor, sound.table, sound.key) !== spoilt ||
       checksum([spoilt]) === checksum([sound])
     ) {
       this.flipped = null;
@@ -189,7 +189,7 @@ export class SimDisk {
   restore(): void {
     if (this.flipped !== null) {
       const { sound } = this.flipped;
-      this.records.table(sound.room, sound.table).set(sound.key, sound);
+      this.records.table(sound.actor, sound.table).set(sound.key, sound);
     }
     this.flipped = null;
   }
@@ -333,7 +333,7 @@ export class SimStore implements Store, Ledger {
       this.#open = true;
       // Records in `cold` tables are not loaded. The host reads them by key.
       const records = this.records().filter(
-        ({ room, table }) => !cold.some((name) => name[0] === room && name[1] === table),
+        ({ actor, table }) => !cold.some((name) => name[0] === actor && name[1] === table),
       );
       done(null, { incarnation: disk.incarnation, records });
     });
@@ -429,7 +429,7 @@ export class SimStore implements Store, Ledger {
       .all()
       .toSorted(
         (a, b) =>
-          compareStrings(a.room, b.room) ||
+          compareStrings(a.actor, b.actor) ||
           compareStrings(a.table, b.table) ||
           compareStrings(a.key, b.key),
       );
@@ -519,8 +519,8 @@ export class SimStore implements Store, Ledger {
 /** FNV-1a over all fields of the writes, which always detects a single flipped bit. */
 function checksum(writes: readonly RecordWrite[]): number {
   let sum = 0x811c9dc5;
-  for (const { room, table, key, version, value } of writes) {
-    const text = `${room}\0${table}\0${key}\0${version}\0${value ?? ''}\0${value === null}`;
+  for (const { actor, table, key, version, value } of writes) {
+    const text = `${actor}\0${table}\0${key}\0${version}\0${value ?? ''}\0${value === null}`;
     for (let i = 0; i < text.length; i++) sum = Math.imul(sum ^ text.charCodeAt(i), 0x01000193);
   }
   return sum;

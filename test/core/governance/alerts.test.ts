@@ -141,7 +141,7 @@ it('a real host raises overload, dead-letter and latency alerts by default', asy
     for (const until = performance.now() + slowMs; performance.now() < until;);
   };
   const contracts: readonly Contract[] = [Say, Note];
-  const room: Actor = {
+  const actor: Actor = {
     name: 'notes',
     recordVersion: 1,
     contracts,
@@ -159,7 +159,7 @@ it('a real host raises overload, dead-letter and latency alerts by default', asy
     name: 'a',
     home,
     peers: 'none',
-    rooms: [() => room],
+    rooms: [() => actor],
     telemetry: counted,
     onAlert,
   });
@@ -194,7 +194,7 @@ it('a real host raises overload, dead-letter and latency alerts by default', asy
       { ...spoken, id, time: Date.now(), subject: 'bad', priority: 0 },
     );
     const { promise, resolve } = Promise.withResolvers<unknown>();
-    while (!real.deliver(bad, resolve).ok) await after(2); // its rooms are being loaded again
+    while (!real.deliver(bad, resolve).ok) await after(2); // its actors are being loaded again
     await promise;
   }
   expect(nextAlerts()).toEqual(

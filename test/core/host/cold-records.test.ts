@@ -17,7 +17,7 @@ describe("an actor's read of records that stay on disk (cold records)", () => {
       const model = new Map<string, number>();
       const asked: RecordQuery[] = [];
       const [got, expected]: [unknown[], unknown[]] = [[], []];
-      const room: ColdActor = {
+      const actor: ColdActor = {
         name: 'cold',
         recordVersion: 1,
         contracts: [Loose],
@@ -54,7 +54,7 @@ describe("an actor's read of records that stay on disk (cold records)", () => {
         },
       };
       const world = new SmallWorld();
-      const host = world.host('aaaaaaaaaaaa', { rooms: [() => room] });
+      const host = world.host('aaaaaaaaaaaa', { actors: [() => actor] });
       for (let n = 0; n < 200; n++) {
         host.tell(world.say(host, Loose, { to: '', account: '', n }));
         world.pass(random.below(3));

@@ -23,7 +23,7 @@ beforeEach(() => {
   directory = temporaryDirectory('dlq');
 });
 
-/** A host with one letter, of a message that its room could not bear. */
+/** A host with one letter, of a message that its actor could not bear. */
 function poisoned(): { world: SmallWorld; letter: own.DeadLetter } {
   const world = new SmallWorld();
   const b = world.host(B);
@@ -45,7 +45,7 @@ async function stored(...letters: own.DeadLetter[]): Promise<{ run: string; stor
   mkdirSync(dirname(path), { recursive: true });
   const store = new SqliteStore({ path, realm: 'test', host: B });
   await new Promise((resolve) => store.open(resolve));
-  const record = { room: own.HOST_ACTOR, table: own.DEAD_TABLE, version: 1 };
+  const record = { actor: own.HOST_ACTOR, table: own.DEAD_TABLE, version: 1 };
   const writes = letters.map((letter) => ({
     ...record,
     key: letter.key,

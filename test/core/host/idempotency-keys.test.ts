@@ -39,7 +39,7 @@ const range = (count: number, from = 0) => Array.from({ length: count }, (_, n) 
 function storeLegacy(host: SmallHost, number: number, value: object): void {
   const key = String(number).padStart(16, '0');
   host.records.set(`host/dedupe/${key}`, {
-    room: 'host',
+    actor: 'host',
     table: 'dedupe',
     key,
     version: 1,
@@ -72,7 +72,7 @@ describe('idempotency keys', () => {
     pay(...range(50));
     restart();
     expect(a.reads.flat().filter(({ table }) => table !== 'dead')).toEqual([]);
-    const stored = [...a.records.values()].filter(({ room }) => room === 'host');
+    const stored = [...a.records.values()].filter(({ actor }) => actor === 'host');
     expect(stored.filter(({ table }) => table === 'seen')).toHaveLength(50);
     expect(JSON.stringify(stored)).not.toContain('invoice');
   });

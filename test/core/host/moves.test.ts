@@ -95,7 +95,9 @@ function run(seed: number, lost: number, crash: number, forgets: boolean): numbe
   };
   const handled = (host: SmallHost): own.Handled[] => {
     return [...host.records.values()]
-      .filter(({ room, table, key }) => room === 'host' && table === 'seen' && key.startsWith('@'))
+      .filter(
+        ({ actor, table, key }) => actor === 'host' && table === 'seen' && key.startsWith('@'),
+      )
       .map(({ value }) => JSON.parse(value) as own.Handled);
   };
   const move = (from: SmallHost | null, to: SmallHost, then: () => void): void => {

@@ -165,7 +165,7 @@ describe('a durable message to another host', () => {
       const kept = (): readonly number[] =>
         [1, 2, 3].filter((n) =>
           [...a.records.values()].some(
-            ({ room, value }) => room === 'host' && value.includes(`said ${n}`),
+            ({ actor, value }) => actor === 'host' && value.includes(`said ${n}`),
           ),
         );
       for (const n of [1, 2]) a.tell(world.say(a, Go, { to: B, account: `loose/${n}`, n }));

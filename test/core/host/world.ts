@@ -111,7 +111,7 @@ class Desk implements Actor {
 
 export function select(records: Iterable<StoredWrite>, query: StoreQuery): StoredWrite[] {
   const table = [...records].filter(
-    (record) => record.room === query.room && record.table === query.table,
+    (record) => record.actor === query.actor && record.table === query.table,
   );
   if ('keys' in query) {
     return query.keys.flatMap((key) => table.filter((record) => record.key === key));
@@ -220,7 +220,7 @@ export class SmallHost {
   readonly world: SmallWorld;
   readonly records = new Map<string, StoredWrite>();
   readonly entries: { kind: string; body: Record<string, unknown> }[] = [];
-  /** What its room was handed, each as often as it was. */
+  /** What its actor was handed, each as often as it was. */
   readonly handled: string[] = [];
   readonly outcomes: string[] = [];
   readonly started: { key: string; at: number; request: ActivityRequest }[] = [];
@@ -257,7 +257,7 @@ export class SmallHost {
     this.host = new Host({
       realm: REALM,
       host: this.name,
-      rooms: [() => new Desk(this)],
+      actors: [() => new Desk(this)],
       seed: 'seed',
       store: {
         survives: 'process-kill',
@@ -265,10 +265,10 @@ export class SmallHost {
           pending = [];
           cut = false;
           this.#incarnation += 1;
-          const at = ({ room, table, key }: StoredWrite): string => `${room}\0${table}\0${key}`;
+          const at = ({ actor, table, key }: StoredWrite): string => `${actor}\0${table}\0${key}`;
           const records = [...this.records.values()]
             .filter(
-              ({ room, table }) => !cold.some((name) => name[0] === room && name[1] === table),
+              ({ actor, table }) => !cold.some((name) => name[0] === actor && name[1] === table),
             )
             .toSorted((a, b) => (at(a) < at(b) ? -1 : 1));
           done(null, { incarnation: this.#incarnation, records });
@@ -282,10 +282,10 @@ export class SmallHost {
           const land = (): void => {
             if (cut) return;
             for (const write of commit.writes) {
-              const key = `${write.room}/${write.table}/${write.key}`;
+              const key = `${write.actor}/${write.table}/${write.key}`;
               if (write.value === null) this.records.delete(key);
               else this.records.set(key, { ...write, value: write.value });
-              if (write.room === 'desk' && write.value !== null) this.handled.push(write.key);
+              if (write.actor === 'desk' && write.value !== null) this.handled.push(write.key);
             }
             for (const { kind, body } of commit.entries) {
               this.entries.push({ kind, body: JSON.parse(body) as Record<string, unknown> });
@@ -327,7 +327,7 @@ export class SmallHost {
           const outcome: ActivityOutcome = { status: 'done', value: null };
           world.after(50, () => lives(() => done(outcome)));
         },
-        cancel: (_room, key) => void this.cancelled.push(key),
+        cancel: (_actor, key) => void this.cancelled.push(key),
       },
       telemetry: { measure: () => {} },
       permit: () => null,
@@ -369,12 +369,13 @@ export class SmallHost {
 
   letters(): readonly own.DeadLetter[] {
     return [...this.records.values()]
-      .filter(({ room, table }) => room === 'host' && table === own.DEAD_TABLE)
+      .filter(({ actor, table }) => actor === 'host' && table === own.DEAD_TABLE)
       .map(({ value }) => JSON.parse(value) as own.DeadLetter);
   }
 
   table(name: string): number {
-    return [...this.records.values()].filter(({ room, table }) => room === 'host' && table === name)
-      .length;
+    return [...this.records.values()].filter(
+      ({ actor, table }) => actor === 'host' && table === name,
+    ).length;
   }
 }

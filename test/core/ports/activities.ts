@@ -125,7 +125,7 @@ export function request(name: string, more: Partial<ActivityRequest> = {}): Acti
     fence: 1,
     attempt: 1,
     deadline: null,
-    room: 'work',
+    actor: 'work',
     key: 'key',
     idempotencyKey: 'r/h/work/key/1',
     causation: null,

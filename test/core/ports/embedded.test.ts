@@ -79,7 +79,7 @@ recordsConformance('encrypted SQLite', () => {
   const keys = new SegmentKeys({ path: join(directory, 'store.keys'), master: new Uint8Array(32) });
   return {
     ...bench,
-    store: () => new SealedStore(bench.store(), keys, (room) => room),
+    store: () => new SealedStore(bench.store(), keys, (actor) => actor),
   };
 });
 

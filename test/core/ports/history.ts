@@ -105,7 +105,7 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
     /** Message `n` arrives at `timeOf(n)`, writes a record and makes an entry. */
     async function work(from: number, to: number, headers = {}) {
       for (const n of range(from, to)) {
-        const write = { room: 'work', table: 'last', key: 'n', version: 1, value: String(n) };
+        const write = { actor: 'work', table: 'last', key: 'n', version: 1, value: String(n) };
         await commit([message(n, headers)], [decision(n, idOf(n))], [write]);
       }
     }
@@ -264,7 +264,7 @@ export function historyConformance(name: string, makeBench: () => HistoryBench):
       await commit(
         [],
         [],
-        [{ room: 'host', table: 'dead', key: `in/${idOf(1)}`, version: 1, value }],
+        [{ actor: 'host', table: 'dead', key: `in/${idOf(1)}`, version: 1, value }],
       );
       const { record, ...planned } = await plan(4);
       expect(planned).toMatchObject({ entries: 3, keptOpen: 1 });

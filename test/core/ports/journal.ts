@@ -143,5 +143,5 @@ function timer(n: number): JournalInput {
 }
 
 function put(n: number) {
-  return { room: 'work', table: 'task', key: String(n), version: 1, value: `{"n":${n}}` };
+  return { actor: 'work', table: 'task', key: String(n), version: 1, value: `{"n":${n}}` };
 }

@@ -111,7 +111,7 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
           [
             write('a', { w: 'old' }),
             write('b', { w: 'old' }),
-            { ...write('a', { w: 'old' }), room: 'work' },
+            { ...write('a', { w: 'old' }), actor: 'work' },
           ],
           true,
         );
@@ -217,7 +217,7 @@ export function queryConformance(name: string, makeBench: () => QueryBench): voi
 }
 
 function write(key: string, value: Json): RecordWrite {
-  return { room: 'memory', table: 'engram', key, version: 1, value: canonicalJson(value) };
+  return { actor: 'memory', table: 'engram', key, version: 1, value: canonicalJson(value) };
 }
 
 function find(query: Query, request: QueryRequest): Promise<QueryAnswer> {

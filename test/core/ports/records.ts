@@ -13,8 +13,8 @@ import type { StoreBench } from './store.ts';
 
 export type RecordsBench = Pick<StoreBench, 'wait' | 'dispose'> & { readonly store: () => Store };
 
-const put = (key: string, n: number | null = 1, table = 'step', room = 'flow'): RecordWrite => ({
-  room,
+const put = (key: string, n: number | null = 1, table = 'step', actor = 'flow'): RecordWrite => ({
+  actor,
   table,
   key,
   version: 3,
@@ -51,7 +51,7 @@ export function recordsConformance(name: string, makeBench: () => RecordsBench):
         ),
       );
     const keysOf = async (query: RecordQuery) =>
-      (await read([{ room: 'flow', ...query }]))[0]!.map(({ key }) => key);
+      (await read([{ actor: 'flow', ...query }]))[0]!.map(({ key }) => key);
 
     beforeEach(async () => {
       bench = makeBench();
@@ -78,10 +78,10 @@ export function recordsConformance(name: string, makeBench: () => RecordsBench):
       await commit([put('a', 2), put('b', null)]);
       expect(
         await read([
-          { room: 'flow', table: 'step', keys: ['c', 'missing', 'b', 'a'] },
-          { room: 'other', table: 'step', keys: ['a'] },
-          { room: 'flow', table: 'item', prefix: '', limit: 5 },
-          { room: 'flow', table: 'step', keys: [] },
+          { actor: 'flow', table: 'step', keys: ['c', 'missing', 'b', 'a'] },
+          { actor: 'other', table: 'step', keys: ['a'] },
+          { actor: 'flow', table: 'item', prefix: '', limit: 5 },
+          { actor: 'flow', table: 'step', keys: [] },
         ]),
       ).toEqual([[put('c'), put('a', 2)], [], [put('a', 9, 'item')], []]);
     });

@@ -102,8 +102,8 @@ export function storeConformance(
         entries: [],
       });
       expect((await reopened(store)).records).toEqual([
-        { room: 'work', table: 'task', key: 'a', version: 1, value: '{"n":2}' },
-        { room: 'work', table: 'task', key: 'c', version: 1, value: '{"n":3}' },
+        { actor: 'work', table: 'task', key: 'a', version: 1, value: '{"n":2}' },
+        { actor: 'work', table: 'task', key: 'c', version: 1, value: '{"n":3}' },
       ]);
     });
 
@@ -143,8 +143,8 @@ export function storeConformance(
       ];
       const store = bench.store();
       await open(store);
-      const writes = ['work', 'host', 'work2'].flatMap((room) =>
-        ['t', 'T', 't2'].flatMap((table) => keys.map((key) => ({ ...put(key, 1), room, table }))),
+      const writes = ['work', 'host', 'work2'].flatMap((actor) =>
+        ['t', 'T', 't2'].flatMap((table) => keys.map((key) => ({ ...put(key, 1), actor, table }))),
       );
       await commit(store, { sequence: 1, writes, entries: [] });
       const { records } = await reopened(store);
@@ -400,7 +400,7 @@ export function storeConformance(
 }
 
 function put(key: string, n: number | null): RecordWrite {
-  return { room: 'work', table: 'task', key, version: 1, value: n === null ? null : `{"n":${n}}` };
+  return { actor: 'work', table: 'task', key, version: 1, value: n === null ? null : `{"n":${n}}` };
 }
 
 function entry(n: number): Commit['entries'][number] {
@@ -409,7 +409,7 @@ function entry(n: number): Commit['entries'][number] {
 }
 
 function byPlace(a: RecordWrite, b: RecordWrite): number {
-  return compare(a.room, b.room) || compare(a.table, b.table) || compare(a.key, b.key);
+  return compare(a.actor, b.actor) || compare(a.table, b.table) || compare(a.key, b.key);
 }
 
 function compare(a: string, b: string): number {

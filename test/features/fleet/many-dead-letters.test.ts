@@ -87,8 +87,10 @@ function storeOf(home) {
     join(home, 'hosts', host, 'store.db'),
   );
   const store = stores.find((path) => readStore(path, []).realm === 'flow');
-  const keys = (table, id = '', room = 'flow') =>
-    readStore(store, [[room, table]]).records.flatMap(({ key }) => (key.includes(id) ? [key] : []));
+  const keys = (table, id = '', actor = 'flow') =>
+    readStore(store, [[actor, table]]).records.flatMap(({ key }) =>
+      key.includes(id) ? [key] : [],
+    );
   return { store, keys };
 }
 

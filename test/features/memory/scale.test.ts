@@ -227,8 +227,8 @@ describe('the encoding of records', () => {
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/änn', token: id })],
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/"\\', token: id })],
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/ann', token: `${id}0` })],
-  ])('round-trips %s %s %s', (room, table, value) => {
-    const record = { room, table, key: id, version: 2, value };
+  ])('round-trips %s %s %s', (actor, table, value) => {
+    const record = { actor, table, key: id, version: 2, value };
     expect(decodeRecords([{ ...record, value: encodeRecord(record).value! }])).toEqual([record]);
   });
 });

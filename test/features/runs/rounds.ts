@@ -160,7 +160,7 @@ function recorded(store: string, landed: readonly string[]): boolean {
     return false;
   }
   expect(verifyRun(store)).toMatchObject({ sound: true });
-  return reading.records.some(({ room, table }) => room === work.WORK_ROOM && table === 'run');
+  return reading.records.some(({ actor, table }) => actor === work.RUN_ACTOR && table === 'run');
 }
 
 /**

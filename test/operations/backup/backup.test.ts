@@ -245,7 +245,7 @@ describe('a backup', () => {
       new SegmentKeys({ path: join(place, '.skein/memory/m.keys'), master });
     const keys = keysIn(top);
     const write = {
-      room: 'r',
+      actor: 'r',
       table: 't',
       key: 'k',
       version: 1,

@@ -114,7 +114,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       const entries = [
         { kind: 'decision', id: idOf(n), causation: idOf(n), time: 1000 + n, body: '{}' },
       ];
-      const writes = [{ room: 'work', table: 'last', key: 'n', version: 1, value: value(n) }];
+      const writes = [{ actor: 'work', table: 'last', key: 'n', version: 1, value: value(n) }];
       return promisify(store.commit.bind(store))({ sequence: n + 1, writes, entries });
     });
     await Promise.all(commits);

@@ -16,7 +16,7 @@ const close = (store) => new Promise((resolve) => store.close(resolve));
 const newHost = () => ({ realm: 'test', host: randomBytes(6).toString('hex'), name: 'orders' });
 
 function commit(store, sequence) {
-  const writes = [{ room: 'work', table: 'item', key: `k${sequence}`, version: 1, value: '1' }];
+  const writes = [{ actor: 'work', table: 'item', key: `k${sequence}`, version: 1, value: '1' }];
   const entries = [{ kind: 'decision', id: '1'.repeat(32), causation: null, time: 1, body: '{}' }];
   return promisify(store.commit.bind(store))({ sequence, writes, entries });
 }
@@ -111,7 +111,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       const [refused, other] = await opened([newHost(), newHost()]);
       const writes = [
         {
-          room: 'work',
+          actor: 'work',
           table: 'item',
           key: randomBytes(5000).toString('hex'),
           version: 1,

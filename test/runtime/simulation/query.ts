@@ -31,8 +31,8 @@ export class SimQuery implements Query {
   /** What a host committed; `loaded`: it is all there is. */
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) this.#tables.clear();
-    for (const { room, table, key, version, value } of writes) {
-      const name = `${room}\0${table}`;
+    for (const { actor, table, key, version, value } of writes) {
+      const name = `${actor}\0${table}`;
       const records = this.#tables.get(name) ?? new Map<string, Kept>();
       this.#tables.set(name, records);
       if (value === null) records.delete(key);
@@ -55,7 +55,7 @@ export class SimQuery implements Query {
   }
 
   #answer({
-    room,
+    room: actor,
     table,
     text,
     filters = [],
@@ -73,7 +73,7 @@ export class SimQuery implements Query {
     }
     const wanted = [...(text ?? '').toLowerCase().matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)];
     const best = order === 'best';
-    const found = [...(this.#tables.get(`${room}\0${table}`) ?? [])].flatMap(
+    const found = [...(this.#tables.get(`${actor}\0${table}`) ?? [])].flatMap(
       ([key, { version, value }]) => {
         if (!best && cursor !== undefined && byCodePoints(key, cursor) <= 0) return [];
         if (places?.includes('') === false || marks !== undefined) return [];

@@ -32,7 +32,7 @@ function commitOf(sequence: number, number: number): Commit {
   return {
     sequence,
     writes: ['left', 'right'].map((table) => ({
-      room: 'work',
+      actor: 'work',
       table,
       key: String(number).padStart(9, '0'),
       version: 1,

@@ -537,7 +537,7 @@ function close(store: SqliteStore): Promise<void> {
 async function fill(store: SqliteStore): Promise<{ acknowledged: number; error: StoreError }> {
   for (let sequence = 1; ; sequence++) {
     const value = JSON.stringify('x'.repeat(4000));
-    const writes = [{ room: 'work', table: 't', key: String(sequence), version: 1, value }];
+    const writes = [{ actor: 'work', table: 't', key: String(sequence), version: 1, value }];
     try {
       await commit(store, { sequence, writes, entries: [entry(sequence)] });
     } catch (error) {

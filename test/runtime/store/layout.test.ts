@@ -82,7 +82,7 @@ beforeEach(() => {
 
 it('reads a store of layout 3 without changing it', () => {
   expect(readStore(path, [['host', 'dedupe']]).records).toHaveLength(3);
-  expect(queryStore(path, [{ room: 'tally', table: 'sum', keys: ['all'] }])).toMatchObject([
+  expect(queryStore(path, [{ actor: 'tally', table: 'sum', keys: ['all'] }])).toMatchObject([
     [{ value: '6' }],
   ]);
   expect(readEntries(path).length).toBeGreaterThan(0);

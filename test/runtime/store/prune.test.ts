@@ -96,7 +96,7 @@ function work(from: number, to: number, keep: 'full' | 'window' = 'full') {
     });
     commit(
       [0, 1, 2].map(entry),
-      [{ room: 'r', table: 't', key: String(n % 3), version: 1, value: String(n) }],
+      [{ actor: 'r', table: 't', key: String(n % 3), version: 1, value: String(n) }],
       inputs,
     );
   }
@@ -276,7 +276,7 @@ describe('history archived in blocks', () => {
     const payloads = Array.from({ length: 64 }, () =>
       JSON.stringify(randomBytes(15_000).toString('base64')),
     );
-    const write = (key, value) => ({ room: 'r', table: 't', key, version: 1, value });
+    const write = (key, value) => ({ actor: 'r', table: 't', key, version: 1, value });
     const rounds = [0, 1, 2].map((round) =>
       payloads.flatMap((value) => [write(`${round}a`, value), write(`${round}b`, value)]),
     );
@@ -292,7 +292,7 @@ describe('history archived in blocks', () => {
   it('does not store another copy of the records each time a store is opened', () => {
     commit(
       [],
-      [{ room: 'r', table: 't', key: 'large', version: 1, value: `"${'x'.repeat(100_000)}"` }],
+      [{ actor: 'r', table: 't', key: 'large', version: 1, value: `"${'x'.repeat(100_000)}"` }],
     );
     close();
     const { size } = statSync(path);
@@ -372,13 +372,13 @@ describe('pruning', () => {
     work(1, 10);
     const records = [
       {
-        room: 'flow',
+        actor: 'flow',
         table: 'item',
         key: `a/${idOf(77)}`,
         version: 1,
         value: `{"correlation":"${idOf(4)}"}`,
       },
-      { room: 'host', table: 'dead', key: 'timer/"x"', version: 1, value: '{}' },
+      { actor: 'host', table: 'dead', key: 'timer/"x"', version: 1, value: '{}' },
     ];
     commit(
       [
@@ -563,7 +563,7 @@ describe('collapsing pruned ledger entries into Merkle subtree roots', () => {
         { kind: 'erasure', id: idOf(0), causation: null, time: 10, body: '{"erased":[4]}' },
         { kind: 'decision', id: idOf(0), causation: null, time: 10, body: forgot },
       ],
-      [{ room: 'flow', table: 'item', key: `a/${idOf(4)}`, version: 1, value: '{}' }],
+      [{ actor: 'flow', table: 'item', key: `a/${idOf(4)}`, version: 1, value: '{}' }],
     );
     round(11, 30);
     round(30, 50);

@@ -93,11 +93,11 @@ export class FleetHost {
           this.schedules.onCommitted(writes, loaded);
           internals.onCommitted?.(writes, loaded);
         },
-        rooms: [
+        actors: [
           () => new CursorActor(),
           () => new FlagActor(),
           () => new PositionActor(),
-          ...(internals.rooms ?? []),
+          ...(internals.actors ?? []),
         ],
       },
     );

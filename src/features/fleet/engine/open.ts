@@ -1,14 +1,14 @@
 /**
  * Opens a flow (a set of agents with durable queues) on a host of this machine. The `flow` actor
- * owns the messages, and its activities are the agents' handlers. On a host, `rooms` are its
- * actors, `say` sends a message to an actor, and `ask` queries an actor.
+ * owns the messages, and its activities are the agents' handlers. On a host, `say` sends a message
+ * to an actor, and `ask` queries an actor.
  */
 import { basename, join } from 'node:path';
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { checkOptions, ClosedError, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { StorageError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
-import { type HostOptions, openHost, type OpenHost } from '../../../platform/open-host.ts';
+import { type HostConfig, startHost, type OpenHost } from '../../../platform/open-host.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { callAt } from '../../../runtime/embedded/clock.ts';
@@ -46,7 +46,7 @@ const STOP_MS = 2_000; // a host that cannot commit must not keep the flow from 
 
 /** What `fleet()` adds to the host of a flow. */
 export interface HostInternals extends Partial<
-  Pick<HostOptions, 'rooms' | 'commands' | 'onCommitted' | 'backend'>
+  Pick<HostConfig, 'actors' | 'commands' | 'onCommitted' | 'backend'>
 > {
   readonly telemetry?: Metrics;
   readonly restriction?: ApprovalOptions['restriction'];
@@ -89,7 +89,7 @@ export async function openEngine(
     if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
   });
 
-  // Handlers may start before `openHost` has returned, so `withHost` makes their calls wait for the
+  // Handlers may start before `startHost` has returned, so `withHost` makes their calls wait for the
   // host.
   const opening = Promise.withResolvers<OpenHost>();
   let host: OpenHost | null = null;
@@ -123,7 +123,7 @@ export async function openEngine(
 
   opening.promise.catch(() => {});
   try {
-    host = await openHost({
+    host = await startHost({
       home,
       ...(halts === undefined ? {} : { halts }),
       ...(retention === undefined ? {} : { retention }),
@@ -131,7 +131,7 @@ export async function openEngine(
       ...(backend === undefined ? {} : { backend, peers: 'none' }),
       realm: FLOW_REALM,
       name,
-      rooms: [...description.rooms, ...(internals.rooms ?? [])],
+      actors: [...description.actors, ...(internals.actors ?? [])],
       activities: { table: engine.activities, atOnce: description.atOnce },
       rules: [{ kind: 'effect', name: 'flow.*' }, ...rules],
       telemetry: metrics,
@@ -260,7 +260,7 @@ async function finishesWithin(ms: number, work: Promise<void>): Promise<boolean>
 }
 
 /** The command with which the CLI promotes or rolls back a canary in a running flow. */
-function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOptions['commands']>> {
+function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostConfig['commands']>> {
   return {
     async decide({ agent: agentName, edition, to, by }) {
       const decision = { agent: agentName, edition, to, by };

@@ -175,7 +175,7 @@ export class Facts {
     // A message that is still queued is in no ledger yet, so look for it among the stored items
     // too.
     const query = {
-      room: flow.FLOW_ACTOR,
+      actor: flow.FLOW_ACTOR,
       table: flow.ITEM_TABLE,
       keys: agents.map((agent) => `${agent}/${subject}`),
     };
@@ -307,12 +307,12 @@ export class Facts {
    * Picks the relevant writes out of a commit, which also contains the writes of other messages.
    */
   #addWrites(place: CommitPosition, journalInput: PlacedInput): void {
-    for (const { room, table, key, value } of commitWrites(journalInput)) {
+    for (const { actor, table, key, value } of commitWrites(journalInput)) {
       if (value === null) continue;
       const read = <Table extends string>(from: Table): TableValue<Table> =>
         parseRecordValue(from, place.partition.decrypt(value));
-      if (room === HOST_ACTOR && table === DEAD_TABLE) this.#addLetter(place, read(DEAD_TABLE));
-      if (room !== flow.FLOW_ACTOR) continue;
+      if (actor === HOST_ACTOR && table === DEAD_TABLE) this.#addLetter(place, read(DEAD_TABLE));
+      if (actor !== flow.FLOW_ACTOR) continue;
       if (table === flow.STEP_TABLE) {
         const [item, index] = flow.parseStepKey(key);
         if (!this.ids.has(item.slice(-32)) || this.steps.has(commitScopedKey(place, key))) continue;

@@ -37,9 +37,9 @@ export async function readMessageData(
     for (const input of new Map(
       inputs.map((one) => [`${one.incarnation} ${one.commit}`, one]),
     ).values()) {
-      for (const { room, table, key, value } of missing.size === 0 ? [] : commitWrites(input)) {
+      for (const { actor, table, key, value } of missing.size === 0 ? [] : commitWrites(input)) {
         if (
-          room !== FLOW_ACTOR ||
+          actor !== FLOW_ACTOR ||
           table !== PAYLOAD_TABLE ||
           value === null ||
           !missing.delete(key.slice(-32))

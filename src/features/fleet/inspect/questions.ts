@@ -85,7 +85,7 @@ async function* waitingMessages(
   for (const open = [...deadlines.keys()]; open.length > 0;) {
     const keys = open.splice(0, KEYS_PER_READ);
     for (const { key, value } of await partition.records({
-      room: flow.FLOW_ACTOR,
+      actor: flow.FLOW_ACTOR,
       table: flow.PAYLOAD_TABLE,
       keys,
     })) {

@@ -18,7 +18,7 @@ export async function readTable<T>(
 ): Promise<Map<string, T>> {
   const records = new Map<string, T>();
   const pages = recordPages(PAGE_RECORDS, (range) =>
-    partition.records({ room: FLOW_ACTOR, table, prefix, ...range }),
+    partition.records({ actor: FLOW_ACTOR, table, prefix, ...range }),
   );
   for await (const page of pages) {
     for (const { key, value } of page) records.set(key, value as T);

@@ -118,7 +118,7 @@ export function embeddedPartition(directory: string, realm: string, name: string
 export async function readOutline({ partitions }: FleetSource): Promise<StoredOutline | null> {
   for (const partition of partitions) {
     const [record] = await partition.records({
-      room: FLOW_ACTOR,
+      actor: FLOW_ACTOR,
       table: 'outline',
       keys: [FLOW_ACTOR],
     });

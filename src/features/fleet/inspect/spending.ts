@@ -72,7 +72,7 @@ async function readDays(
   const end = dayPrefix(until);
   const days = recordPages(PAGE, async (range) => {
     const page = await partition.records({
-      room: FLOW_ACTOR,
+      actor: FLOW_ACTOR,
       table,
       prefix: '',
       after: dayPrefix(from),

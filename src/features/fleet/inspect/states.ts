@@ -58,7 +58,7 @@ export async function listStatesWithPrefix(
     const partsByKey = new Map<string, StatePart[]>();
     for (let after: string | undefined = prefix; after !== undefined;) {
       const records = await partition.records({
-        room: FLOW_ACTOR,
+        actor: FLOW_ACTOR,
         table: STATE_TABLE,
         prefix,
         after,

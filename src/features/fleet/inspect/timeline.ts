@@ -97,14 +97,14 @@ export async function readHistory(
           unfinished.size === 0
             ? []
             : await partition.records({
-                room: FLOW_ACTOR,
+                actor: FLOW_ACTOR,
                 table: ITEM_TABLE,
                 keys: [...unfinished],
               }),
         letters:
           keys.length === 0
             ? []
-            : await partition.records({ room: HOST_ACTOR, table: DEAD_TABLE, keys }),
+            : await partition.records({ actor: HOST_ACTOR, table: DEAD_TABLE, keys }),
         prunedBefore: await fromHistory<number>((done) => partition.history.prunedBefore(done)),
       };
     }),

@@ -20,7 +20,7 @@ const SWEEP_MS = 1000;
 const FULL_SWEEP_MS = 60_000;
 const PAGE = 500;
 
-type TableRange = readonly [room: string, table: string, prefix: string];
+type TableRange = readonly [actor: string, table: string, prefix: string];
 const IN_TRANSIT: TableRange = [HOST_ACTOR, 'outbox', ''];
 const QUEUE: TableRange = [FLOW_ACTOR, PAYLOAD_TABLE, `${MEMORY_AGENT}/`];
 /**

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { type Json, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { type TableOf, recordValue } from '../../../core/ports/tables.ts';
 import { hostId } from '../../../platform/host-address.ts';
-import { openHost } from '../../../platform/open-host.ts';
+import { startHost } from '../../../platform/open-host.ts';
 import { fileBlobs } from '../../../runtime/embedded/index.ts';
 import { loadPayload, storePayload } from '../engine/storage/payloads.ts';
 import type { OperationRecords, SectorRecord } from './core/index.ts';
@@ -47,14 +47,14 @@ export async function openOperationLog(
   { name, retention }: FleetDefinition,
   home: string,
 ): Promise<OperationLog> {
-  const rooms = [(): OperationActor => new OperationActor()];
+  const actors = [(): OperationActor => new OperationActor()];
   const retentionOption = retention === undefined ? {} : { retention };
   // This host starts no effects, so it needs no policy.
-  const host = await openHost({
+  const host = await startHost({
     home,
     realm: OPERATION_REALM,
     name,
-    rooms,
+    actors,
     peers: 'none',
     policy: null,
     ...retentionOption,

@@ -65,8 +65,8 @@ export class Forwarder {
    */
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) for (const stream of this.#streams.values()) stream.receipt = EMPTY_RECEIPT;
-    for (const { room, table, key, value } of writes) {
-      if (table === OUTBOUND_TABLE && room === FLOW_ACTOR && value !== null) {
+    for (const { actor, table, key, value } of writes) {
+      if (table === OUTBOUND_TABLE && actor === FLOW_ACTOR && value !== null) {
         this.#wake(Number.parseInt(key, 10));
       }
     }

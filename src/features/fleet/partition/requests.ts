@@ -54,6 +54,7 @@ export interface PartitionRequests {
   'advance-canary'(request: { advance: Advance }): unknown;
   charge(request: { charge: Charge; key: string }): unknown;
   retry(request: { letter: string; key: string; options?: RetryOptions | undefined }): void;
+  /** `room` is the actor's name on the wire. */
   ask(request: { room: string; question: unknown }): unknown;
   user(request: JobRequest & { task: PartitionTask }): Slice;
   state(request: { owner: string }): Json;
@@ -99,7 +100,7 @@ export type PartitionAnswer =
 export function partitionActors(
   send: (request: PartitionRequest<'ask'>) => Promise<unknown>,
 ): Askable {
-  return { ask: (room, question) => send({ op: 'ask', room, question }) };
+  return { ask: (actor, question) => send({ op: 'ask', room: actor, question }) };
 }
 
 /**

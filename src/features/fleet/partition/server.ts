@@ -149,7 +149,7 @@ export class PartitionServer {
       flag: ({ change, token }) =>
         client.guard(() => hostFlags(Promise.resolve(flow)).change(change, token)),
       positions: ({ change }) => client.guard(() => flow.host.say(SavePositions, change)),
-      ask: ({ room, question }) => client.guard(() => flow.host.ask(room, question)),
+      ask: ({ room: actor, question }) => client.guard(() => flow.host.ask(actor, question)),
       state: async ({ owner }) => (await client.readStates(statePrefix(owner))).get(owner) ?? null,
       schedules: (query) => this.#served.schedules.list(query),
       'schedule-action': ({ action }) => performAction(client.states, action),

@@ -91,7 +91,7 @@ export interface PartitionServices {
   /** Connects to another fleet of the same database. */
   readonly connect: (fleet: string) => Promise<ClusterLink>;
   /** Additional actors and commands for the first partition. */
-  readonly ofFirst?: Pick<HostInternals, 'rooms' | 'commands'>;
+  readonly ofFirst?: Pick<HostInternals, 'actors' | 'commands'>;
 }
 
 export interface Partitions {

@@ -47,7 +47,7 @@ export async function expireIdleStates(
     for await (const states of inBatches(storedStates(store))) {
       signal.throwIfAborted();
       const keys = states.map(([owner]) => stateUseKey(owner));
-      const uses = await store.records({ room: FLOW_ACTOR, table: STATE_USE_TABLE, keys });
+      const uses = await store.records({ actor: FLOW_ACTOR, table: STATE_USE_TABLE, keys });
       const recent = new Set(
         uses.filter(({ value }) => Number(value) > before).map(({ key }) => key),
       );

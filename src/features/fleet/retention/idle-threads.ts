@@ -32,7 +32,7 @@ export async function* statelessThreads(
 ): AsyncGenerator<readonly [owner: string, parts: number]> {
   for (let after = 'thread/'; ;) {
     const [first] = await store.records({
-      room: FLOW_ACTOR,
+      actor: FLOW_ACTOR,
       table: THREAD_INDEX_TABLE,
       prefix: 'thread/',
       after,
@@ -44,7 +44,7 @@ export async function* statelessThreads(
       parseRecordValue(THREAD_INDEX_TABLE, first.value).key,
     );
     const state = await store.records({
-      room: FLOW_ACTOR,
+      actor: FLOW_ACTOR,
       table: STATE_TABLE,
       prefix: statePrefix(owner),
       limit: 1,

@@ -59,7 +59,7 @@ export function keepRecordsExpiring(
   // A search reads the whole history, so it runs twice in a retention period, across restarts.
   const sweepIfDue = async (all: readonly ExpiringPartition[], maxAgeMs: number): Promise<void> => {
     const [swept] = await all[0]!.store.records({
-      room: FLOW_ACTOR,
+      actor: FLOW_ACTOR,
       table: USER_TABLE,
       keys: [SWEPT_KEY],
     });

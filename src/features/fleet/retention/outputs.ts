@@ -26,7 +26,9 @@ export async function expireOutputs(
   maxAgeMs: number,
 ): Promise<string | undefined> {
   const read = async (table: string, key: string): Promise<unknown> =>
-    JSON.parse((await store.records({ room: FLOW_ACTOR, table, keys: [key] }))[0]?.value ?? 'null');
+    JSON.parse(
+      (await store.records({ actor: FLOW_ACTOR, table, keys: [key] }))[0]?.value ?? 'null',
+    );
   const range = (await read(RANGE_TABLE, OUTPUT_TABLE)) as OutputRange | null;
   if (range === null || range.first > range.last) return undefined;
   const stored = ((await read(USER_TABLE, OUTPUT_MARKS_KEY)) ?? []) as (readonly [
@@ -48,7 +50,7 @@ export async function expireOutputs(
 }
 
 async function readCursors(store: ExpiringPartition['store']): Promise<Map<string, number>> {
-  const query = { room: CURSOR_ACTOR, table: CURSOR_TABLE, prefix: '', limit: READ_RECORDS_MAX };
+  const query = { actor: CURSOR_ACTOR, table: CURSOR_TABLE, prefix: '', limit: READ_RECORDS_MAX };
   const cursors = new Map<string, number>();
   for (
     let page = await store.records(query);

@@ -85,10 +85,10 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
       }
     }
   }
-  for (const { room, table, key, value } of rows.flatMap((row) =>
+  for (const { actor, table, key, value } of rows.flatMap((row) =>
     unpackWritesTo(TABLES, row.writes),
   )) {
-    if (room !== (table === DEAD_TABLE ? HOST_ACTOR : FLOW_ACTOR)) continue;
+    if (actor !== (table === DEAD_TABLE ? HOST_ACTOR : FLOW_ACTOR)) continue;
     const record = value === null ? null : (JSON.parse(decrypt(value)) as Json);
     if (table === DEAD_TABLE) {
       commit.letters.push([key, record === null ? null : recordValue(DEAD_TABLE, record)]);

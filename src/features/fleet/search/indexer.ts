@@ -170,9 +170,9 @@ async function withoutPruned(
     old.flatMap((commit) => commit[part].map(([key]) => key));
   const records = await Promise.all([
     ...[ITEM_TABLE, RETAINED_TABLE, COLD_KEY_TABLE].map((table) =>
-      partition.records({ room: FLOW_ACTOR, table, keys: changedKeys('items') }),
+      partition.records({ actor: FLOW_ACTOR, table, keys: changedKeys('items') }),
     ),
-    partition.records({ room: HOST_ACTOR, table: DEAD_TABLE, keys: changedKeys('letters') }),
+    partition.records({ actor: HOST_ACTOR, table: DEAD_TABLE, keys: changedKeys('letters') }),
   ]);
   const live = new Set(records.flat().map(({ key }) => key));
   const isKept = ([key, value]: readonly [string, unknown]): boolean =>

@@ -23,7 +23,7 @@ export async function indexWithoutJournal(
 ): Promise<boolean> {
   const found: { readonly at: number; readonly id: string; readonly entry: Entry }[] = [];
   const items = await partition.records({
-    room: FLOW_ACTOR,
+    actor: FLOW_ACTOR,
     table: ITEM_TABLE,
     prefix: '',
     limit: Number.MAX_SAFE_INTEGER,

@@ -27,11 +27,11 @@ export class HandlerActivities implements Activities {
    * `fence` is the attempt's fencing token.
    */
   start(
-    { name, room, key, fence, deadline, payload, idempotencyKey }: ActivityRequest,
+    { name, actor, key, fence, deadline, payload, idempotencyKey }: ActivityRequest,
     done: (outcome: ActivityOutcome) => void,
   ): void {
     const { timeline } = this.#scheduler;
-    const id = `${room}/${key}/${fence}`;
+    const id = `${actor}/${key}/${fence}`;
     const abort = new AbortController();
     const timedOut: ActivityOutcome = {
       status: 'timed-out',

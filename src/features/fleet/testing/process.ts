@@ -80,7 +80,7 @@ export class SimulatedProcess {
       {
         say: (contract, data, envelopeFields) => this.#sendMessage(contract, data, envelopeFields),
         report: (requests) => {
-          const submission = { number: (this.#submissions += 1), room: 'flow', requests };
+          const submission = { number: (this.#submissions += 1), actor: 'flow', requests };
           return this.#deliverWithRetry('a request of a handler', (acknowledge) =>
             this.#host.submit(submission, acknowledge),
           );
@@ -120,7 +120,7 @@ export class SimulatedProcess {
     this.#host = new Host({
       realm,
       host: id,
-      rooms: machine.description.rooms,
+      actors: machine.description.actors,
       store: {
         survives: store.survives,
         open: (done, cold) => store.open(whileAlive(done), cold),

@@ -267,7 +267,7 @@ export async function performThreadTask(
         if (
           (
             await store.records({
-              room: FLOW_ACTOR,
+              actor: FLOW_ACTOR,
               table: STATE_TABLE,
               prefix: statePrefix(owner),
               limit: 1,

@@ -42,7 +42,7 @@ export function idsOfContent(content: JournalPartContent): string[] {
     if (!('table' in element)) return idsIn(String(element['key']));
     const table = String(element['table']);
     const key = String(element['key']);
-    return idsOfRecord({ room: FLOW_ACTOR, table, key, value: JSON.stringify(element['value']) });
+    return idsOfRecord({ actor: FLOW_ACTOR, table, key, value: JSON.stringify(element['value']) });
   }
   const { input } = content.input;
   if (content.hasList) return [];
@@ -57,8 +57,8 @@ export function idsOfContent(content: JournalPartContent): string[] {
  * The ids of the messages that a record is about. A deletion is about none, unless its key may
  * quote the user.
  */
-export function idsOfRecord({ room, table, key, value }: Omit<RecordWrite, 'version'>): string[] {
-  const declaration = findMessageTable({ room, table });
+export function idsOfRecord({ actor, table, key, value }: Omit<RecordWrite, 'version'>): string[] {
+  const declaration = findMessageTable({ actor, table });
   if (declaration?.idIn === 'key-before-text') return [key.slice(0, key.indexOf('/'))];
   if (value === null || declaration === undefined) return [];
   switch (declaration.idIn) {

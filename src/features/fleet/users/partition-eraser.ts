@@ -374,7 +374,7 @@ class PartitionEraser {
       const stored = await Promise.all(
         remainingOwners.map((owner) =>
           this.#store.records({
-            room: FLOW_ACTOR,
+            actor: FLOW_ACTOR,
             table: STATE_TABLE,
             prefix: statePrefix(owner),
             limit: 1,
@@ -462,12 +462,12 @@ class PartitionEraser {
     }
     for (const writes of Map.groupBy(
       lastWrites.values(),
-      ({ write }) => `${write.room}/${write.table}`,
+      ({ write }) => `${write.actor}/${write.table}`,
     ).values()) {
       for (const batch of batches(writes)) {
-        const { room, table } = batch[0]!.write;
+        const { actor, table } = batch[0]!.write;
         const stored = await this.#store.records({
-          room,
+          actor,
           table,
           keys: batch.map(({ write }) => write.key),
         });
@@ -552,7 +552,7 @@ function erasureMark({ at, user }: ErasureNote): string {
 }
 
 function recordPath({ write }: Extract<JournalPartContent, { write: unknown }>): string {
-  return `${write.room}/${write.table}/${write.key}`;
+  return `${write.actor}/${write.table}/${write.key}`;
 }
 
 function stateAgent(owner: string): string {

@@ -72,8 +72,8 @@ export function findSignal(content: JournalPartContent): SignalCopy | null {
       ? signalInRecord(table, String(key), value as Fields)
       : null;
   }
-  const { room, table, key, value } = content.write;
-  if (value === null || room !== FLOW_ACTOR || !SIGNAL_TABLES.has(table)) return null;
+  const { actor, table, key, value } = content.write;
+  if (value === null || actor !== FLOW_ACTOR || !SIGNAL_TABLES.has(table)) return null;
   return table === 'signal' || value.includes('"signal')
     ? signalInRecord(table, key, JSON.parse(value) as Fields)
     : null;

@@ -139,12 +139,12 @@ export function findOfferers(home: string, except: string, type: string): Offere
   };
 }
 
-function readInEachStore<T>(home: string, room: string, table: string, key: string): T[] {
+function readInEachStore<T>(home: string, actor: string, table: string, key: string): T[] {
   return namesIn(join(home, 'hosts')).flatMap((id) => {
     const path = join(home, 'hosts', id, 'store.db');
     try {
       return existsSync(path)
-        ? queryStore(path, [{ room, table, keys: [key] }])[0]!.map(
+        ? queryStore(path, [{ actor, table, keys: [key] }])[0]!.map(
             ({ value }) => JSON.parse(value) as T,
           )
         : [];
@@ -210,9 +210,9 @@ function closedStoreWriter({ commit }: ClosedStore, address: string): PartitionW
     table: string,
     key: string,
     value: string | null = null,
-    room = FLOW_ACTOR,
+    actor = FLOW_ACTOR,
   ): RecordWrite => ({
-    room,
+    actor,
     table,
     key,
     version: FLOW_RECORD_VERSION,

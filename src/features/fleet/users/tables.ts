@@ -38,10 +38,10 @@ export const USER_KEYED_TABLES: readonly string[] = DECLARED.filter(
 
 /** The declaration of a record's table, if its records belong to messages. */
 export function findMessageTable({
-  room,
+  actor,
   table,
-}: Pick<RecordWrite, 'room' | 'table'>): MessageTable | undefined {
-  return BY_NAME.get(`${room}/${table}`);
+}: Pick<RecordWrite, 'actor' | 'table'>): MessageTable | undefined {
+  return BY_NAME.get(`${actor}/${table}`);
 }
 
 function withLifetime(...lifetimes: readonly MessageTable['lifetime'][]): TableName[] {

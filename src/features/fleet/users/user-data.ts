@@ -81,11 +81,11 @@ export interface FoundState {
 
 export async function* scanRecords(
   store: ErasableStore,
-  [room, table]: TableName,
+  [actor, table]: TableName,
   prefix = '',
 ): AsyncGenerator<StoredWrite> {
   for await (const page of recordPages(PAGE, (range) =>
-    store.records({ room, table, prefix, ...range }),
+    store.records({ actor, table, prefix, ...range }),
   )) {
     yield* page;
   }
@@ -100,20 +100,22 @@ async function* findRecords(
   name: TableName,
   isWanted: (key: string) => boolean,
 ): AsyncGenerator<StoredWrite> {
-  const [room, table] = name;
+  const [actor, table] = name;
   for await (const page of pages<string>(
     (last = '') => store.keys(name, last, KEYS_PAGE),
     KEYS_PAGE,
   )) {
     const keys = page.filter(isWanted);
-    while (keys.length > 0) yield* await store.records({ room, table, keys: keys.splice(0, PAGE) });
+    while (keys.length > 0) {
+      yield* await store.records({ actor, table, keys: keys.splice(0, PAGE) });
+    }
   }
 }
 
 export async function storedOutline(
   store: Pick<ErasableStore, 'records'>,
 ): Promise<StoredOutline | null> {
-  const [record] = await store.records({ room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] });
+  const [record] = await store.records({ actor: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] });
   return record === undefined ? null : (JSON.parse(record.value) as StoredOutline);
 }
 
@@ -181,7 +183,7 @@ export class UserData {
       this.hasUnindexed ||
       (
         await this.#store.records({
-          room: FLOW_ACTOR,
+          actor: FLOW_ACTOR,
           table: USER_TABLE,
           keys: [this.unindexedMark],
         })
@@ -196,7 +198,7 @@ export class UserData {
         // cheaper than parsing. The host's own records are always parsed, because an envelope in
         // them can name the user without such an id.
         if (
-          write.room === FLOW_ACTOR &&
+          write.actor === FLOW_ACTOR &&
           this.#relevantIds.size <= FEW_IDS &&
           !this.#isMentionedIn(write)
         ) {
@@ -220,7 +222,7 @@ export class UserData {
   async states(): Promise<FoundState[]> {
     const found = new Map<string, StoredWrite[]>();
     const isLinked = (key: string): boolean =>
-      this.#isLinkedState({ room: FLOW_ACTOR, table: STATE_TABLE, key });
+      this.#isLinkedState({ actor: FLOW_ACTOR, table: STATE_TABLE, key });
     for await (const part of this.#states.size === 0
       ? []
       : findRecords(this.#store, [FLOW_ACTOR, STATE_TABLE], isLinked)) {
@@ -232,7 +234,7 @@ export class UserData {
   /** Whether a state was also written by messages of other users, or by messages without a user. */
   async isShared(ownerHash: string): Promise<boolean> {
     const writers = await this.#store.records({
-      room: FLOW_ACTOR,
+      actor: FLOW_ACTOR,
       table: USER_TABLE,
       prefix: writersPrefix(ownerHash),
       limit: 2,
@@ -377,14 +379,14 @@ export class UserData {
    * The tables of finished messages are the large ones. In most of them, the key tells whose a
    * record is.
    */
-  #candidates([room, table]: TableName): AsyncGenerator<StoredWrite> {
-    const { lifetime, idIn } = findMessageTable({ room, table })!;
+  #candidates([actor, table]: TableName): AsyncGenerator<StoredWrite> {
+    const { lifetime, idIn } = findMessageTable({ actor, table })!;
     if (lifetime !== 'finished' || !idIn.startsWith('key')) {
-      return scanRecords(this.#store, [room, table]);
+      return scanRecords(this.#store, [actor, table]);
     }
     const isRelated = (key: string): boolean =>
-      this.#relationTo(idsOfRecord({ room, table, key, value: '' })) !== null;
-    return findRecords(this.#store, [room, table], isRelated);
+      this.#relationTo(idsOfRecord({ actor, table, key, value: '' })) !== null;
+    return findRecords(this.#store, [actor, table], isRelated);
   }
 
   /**
@@ -395,7 +397,7 @@ export class UserData {
     if (action === 'replace-state') return user === this.#subject.user;
     return (
       table === STATE_TABLE &&
-      this.#isLinkedState({ room: FLOW_ACTOR, table: STATE_TABLE, key: String(key) })
+      this.#isLinkedState({ actor: FLOW_ACTOR, table: STATE_TABLE, key: String(key) })
     );
   }
 
@@ -429,8 +431,8 @@ export class UserData {
     );
   }
 
-  #isLinkedState(write: Pick<RecordWrite, 'room' | 'table' | 'key'>): boolean {
-    if (write.table !== STATE_TABLE || write.room !== FLOW_ACTOR || this.#states.size === 0) {
+  #isLinkedState(write: Pick<RecordWrite, 'actor' | 'table' | 'key'>): boolean {
+    if (write.table !== STATE_TABLE || write.actor !== FLOW_ACTOR || this.#states.size === 0) {
       return false;
     }
     const owner = stateRecordOwner(write);

@@ -195,7 +195,7 @@ export class MemoryActor implements Actor<
   QuestionOf<MemoryQueries>,
   AnswerTo<MemoryQueries>
 > {
-  readonly name: string = memory.MEMORY_ROOM;
+  readonly name: string = memory.MEMORY_ACTOR;
   readonly recordVersion: number = RECORD_VERSION;
   readonly coldTables: readonly string[];
   readonly contracts: readonly Contract[];

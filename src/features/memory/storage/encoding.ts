@@ -72,7 +72,7 @@ export function encodeRecord(write: RecordWrite): RecordWrite {
     const [, id, scope, until] = SUCCESSFUL_WRITE.exec(value) ?? [];
     return id === undefined ? write : { ...write, value: `[${until},"${id}","${scope}"]` };
   }
-  if (write.room === host.HOST_ACTOR && table === 'activity') {
+  if (write.actor === host.HOST_ACTOR && table === 'activity') {
     return { ...write, value: withoutQuery(value) };
   }
   if (!hasChecksum(write)) return write;
@@ -123,10 +123,10 @@ export function decodeRecords(
  * for a newer format.
  */
 export function decodeValue(record: StoredWrite): Json | null {
-  const { room, table, key, version, value } = record;
+  const { actor, table, key, version, value } = record;
   if (version > RECORD_VERSION) {
     throw new NewerStoreError(
-      `record ${room}/${table}/${key} has version ${version}, but this program reads up to version ${RECORD_VERSION}: open it with the newer version that wrote it`,
+      `record ${actor}/${table}/${key} has version ${version}, but this program reads up to version ${RECORD_VERSION}: open it with the newer version that wrote it`,
     );
   }
   if (!hasChecksum(record)) return parseJson(value, null) as Json;
@@ -153,14 +153,14 @@ function withoutDefaults(id: string, text: string): string {
   return JSON.stringify(kept);
 }
 
-function hasChecksum({ room, table, version }: RecordWrite): boolean {
+function hasChecksum({ actor, table, version }: RecordWrite): boolean {
   return (
-    room === memory.MEMORY_ROOM &&
+    actor === memory.MEMORY_ACTOR &&
     version > 1 &&
     (table === memory.ENGRAM_TABLE || table === SUMMARY_TABLE)
   );
 }
 
-function isIdempotencyRecord({ room, table }: RecordWrite): boolean {
-  return room === host.HOST_ACTOR && table === KEYS_TABLE;
+function isIdempotencyRecord({ actor, table }: RecordWrite): boolean {
+  return actor === host.HOST_ACTOR && table === KEYS_TABLE;
 }

@@ -61,7 +61,7 @@ export async function inspectStoredMemory(
   { host, realm, store }: StoredMemory,
 ): Promise<MemoryInspection> {
   const options = { home, realm, ...(host === null ? {} : { host }) };
-  const stored = readStore(store).records.filter(({ room }) => room === memory.MEMORY_ROOM);
+  const stored = readStore(store).records.filter(({ actor }) => actor === memory.MEMORY_ACTOR);
   let keys: SegmentKeys | null = null;
   try {
     // Read the keys after the records, so that none is missing.

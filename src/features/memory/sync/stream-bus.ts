@@ -186,7 +186,7 @@ function forward(envelope: Envelope, sink: FrameSink): void {
 
 function sessionEvent(bytes: Uint8Array, source: string, audience: string, time: number): Envelope {
   const id = randomBytes(16).toString('hex') as Id;
-  const headers = { id, source, time, subject: memory.MEMORY_ROOM, audience };
+  const headers = { id, source, time, subject: memory.MEMORY_ACTOR, audience };
   return makeEnvelope(memorySync.SessionEvent, { bytes: base64(bytes) }, headers);
 }
 

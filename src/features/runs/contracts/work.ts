@@ -25,7 +25,7 @@ export type { ReviewKind } from './run-options.ts';
  * The actor's name. Its table `run` has one row under the run's number, `task` one per task id, and
  * `probe` one per probe.
  */
-export const WORK_ROOM = 'work';
+export const RUN_ACTOR = 'work';
 /**
  * The version of the run's decision logic, written to the ledger when a session starts. A ledger
  * without it used version 1. Raise it, once per release, when the same inputs lead to different

@@ -1,5 +1,5 @@
 /**
- * The room alone, with each outcome given by hand: orders of events that a simulated run meets too
+ * The actor alone, with each outcome given by hand: orders of events that a simulated run meets too
  * seldom.
  */
 import { describe, expect, it } from 'vitest';

@@ -82,7 +82,7 @@ export interface WorkView {
 }
 
 export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
-  readonly name: string = work.WORK_ROOM;
+  readonly name: string = work.RUN_ACTOR;
   readonly recordVersion: number = 1;
   readonly contracts: readonly Contract[] = [
     work.RunIntent,

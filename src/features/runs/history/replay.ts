@@ -25,7 +25,7 @@ export function replayRunSession(
 ): Replayed {
   const { realm, host } = runHostIdentity(repository, run);
   return replay({
-    rooms: [() => new WorkActor()],
+    actors: [() => new WorkActor()],
     seed: `${realm}/${host}`,
     host,
     life: journaled,

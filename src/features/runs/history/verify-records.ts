@@ -157,13 +157,13 @@ function* describeChangedRecords(
   const written = new Map<string, string | null>();
   for (const { commits } of sessions) {
     for (const { writes } of commits) {
-      for (const { room, table, key, value } of writes) {
-        written.set(`${room}/${table}/${key}`, value);
+      for (const { actor, table, key, value } of writes) {
+        written.set(`${actor}/${table}/${key}`, value);
       }
     }
   }
-  for (const { room, table, key, value } of records) {
-    if (room === work.WORK_ROOM && (written.get(`${room}/${table}/${key}`) ?? value) !== value) {
+  for (const { actor, table, key, value } of records) {
+    if (actor === work.RUN_ACTOR && (written.get(`${actor}/${table}/${key}`) ?? value) !== value) {
       yield `the record of ${table} ${key} was changed after it was written`;
     }
   }

@@ -287,7 +287,7 @@ class RehearsalScenario implements Scenario {
       simulation,
       realm: REALM,
       host: HOST,
-      rooms: [() => this.#createActor()],
+      actors: [() => this.#createActor()],
       table: this.#createActivities(),
       // Skip hashing the host's writes, which is only needed to compare two simulations.
       unhashed: true,

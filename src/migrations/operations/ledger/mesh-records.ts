@@ -12,6 +12,8 @@ import { readStore } from '../../../runtime/embedded/index.ts';
 const BACKUP_START = '{"schema":"skein.mesh-backup.v1"';
 const BACKUP_BYTES_MAX = 1024 * 1024 * 1024;
 
+type BackupRecord = Pick<StoredWrite, 'table' | 'key' | 'value'>;
+
 interface Resolution {
   readonly id: string;
   readonly at: number;
@@ -93,10 +95,10 @@ export function readMeshBackup(file: string): MeshRecords {
   }
 
   const text = gunzipSync(body, { maxOutputLength: BACKUP_BYTES_MAX }).toString();
-  return parseRecords((JSON.parse(text) as { readonly records: readonly StoredWrite[] }).records);
+  return parseRecords((JSON.parse(text) as { readonly records: readonly BackupRecord[] }).records);
 }
 
-function parseRecords(records: readonly StoredWrite[]): MeshRecords {
+function parseRecords(records: readonly BackupRecord[]): MeshRecords {
   const newestFirst = <T extends { readonly at: number }>(name: string): T[] =>
     records
       .flatMap(({ table, value }) =>

@@ -168,7 +168,7 @@ function denialEvent(entry: ReadEntry): LedgerEvent | null {
  * flow writes its own entries for failed attempts. It writes none for an attempt that a crash
  * interrupted (`unknown`).
  */
-function outcomeEvent({ status, name, room, key }: Body): LedgerEvent | null {
+function outcomeEvent({ status, name, room: actor, key }: Body): LedgerEvent | null {
   const group = `${displayValue(name)} ${displayValue(status)}`;
   if (status === 'unknown') {
     return {
@@ -177,7 +177,7 @@ function outcomeEvent({ status, name, room, key }: Body): LedgerEvent | null {
       group,
     };
   }
-  return status === 'failed' && room !== 'flow'
+  return status === 'failed' && actor !== 'flow'
     ? { kind: 'failure', text: `${displayValue(name)} (${displayValue(key)}) failed.`, group }
     : null;
 }

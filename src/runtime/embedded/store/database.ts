@@ -184,7 +184,7 @@ export function readStoreLayout(database: DatabaseSync, path: string): number {
 }
 
 /** A selection of tables, each named by its actor and table name. */
-export type Tables = readonly (readonly [room: string, table: string])[];
+export type Tables = readonly (readonly [actor: string, table: string])[];
 
 /**
  * Reads all records, or those of the tables in `only`. They are sorted by actor, table and key in
@@ -196,7 +196,8 @@ export function readRecords(
   host: string,
   only: Tables | null = null,
 ): readonly StoredWrite[] {
-  const all = 'SELECT room, "table", key, version, value FROM record WHERE realm = ? AND host = ?';
+  const all =
+    'SELECT room AS actor, "table", key, version, value FROM record WHERE realm = ? AND host = ?';
   const rows = (only === null
     ? database.prepare(all).all(realm, host)
     : only.flatMap(([actor, table]) =>
@@ -207,7 +208,7 @@ export function readRecords(
 
 export function compareRecords(a: StoredWrite, b: StoredWrite): number {
   return (
-    compareCodeUnits(a.room, b.room) ||
+    compareCodeUnits(a.actor, b.actor) ||
     compareCodeUnits(a.table, b.table) ||
     compareCodeUnits(a.key, b.key)
   );

@@ -106,13 +106,13 @@ export function sqliteErasable(
     cipher: null,
     blobs: fileBlobs(join(dirname(path), 'blobs')),
     records: (query) => nextTurn().then(() => queryStore(path, [query])[0]!),
-    async keys([room, table], after, limit) {
+    async keys([actor, table], after, limit) {
       await nextTurn();
       const sql = `SELECT json_group_array(key) AS keys FROM (
         SELECT key FROM main.record WHERE (realm, host) = (SELECT realm, host FROM host) AND room = ? AND "table" = ? AND key > ?
         ORDER BY key LIMIT ?)`;
       const { keys } = withSnapshot(path, (database) =>
-        database.prepare(sql).get(room, table, after, limit)!,
+        database.prepare(sql).get(actor, table, after, limit)!,
       );
       return JSON.parse(String(keys)) as string[];
     },

@@ -20,7 +20,7 @@ const OWNER = { realm: 'flow', host: '0123456789ab' };
 const PLAIN = 'a'.repeat(5000);
 const PROSE = 'He said "é😀\\",\n\u0001\ud800]} '.repeat(250);
 const ROWS = Array.from({ length: 400 }, (_, n) => ({ n, tag: '{"[\\' }));
-const write = (key, value) => ({ room: 'flow', table: 't', key, version: 1, value });
+const write = (key, value) => ({ actor: 'flow', table: 't', key, version: 1, value });
 
 function newStore() {
   const directory = temporaryDirectory('large-values');
@@ -154,7 +154,9 @@ it('dead letters whose large payloads are stored separately can still be listed 
   const letters = [PLAIN, PLAIN.slice(0, 4090)].map((data, n) =>
     write(`${n}`, JSON.stringify({ at: 9 - n, audience: 'a', data })),
   );
-  store.commit([{ writes: letters.map((letter) => ({ ...letter, room: 'host', table: 'dead' })) }]);
+  store.commit([
+    { writes: letters.map((letter) => ({ ...letter, actor: 'host', table: 'dead' })) },
+  ]);
   expect(readOldestLetters(store.database, { at: 0, key: '' }, 5).map(({ at }) => at)).toEqual([
     8, 9,
   ]);
@@ -164,7 +166,7 @@ it('reads a record with its large value intact after the database file was rebui
   const [store, value] = [newStore(), JSON.stringify([PLAIN])];
   store.commit([{ writes: [write('a', value)] }]);
   store.partition.scrub();
-  expect(store.partition.read([{ room: 'flow', table: 't', keys: ['a'] }])).toEqual([
+  expect(store.partition.read([{ actor: 'flow', table: 't', keys: ['a'] }])).toEqual([
     [write('a', value)],
   ]);
 });
@@ -227,7 +229,7 @@ it.each([
     store.commit([{ writes: [write('b', value)] }]);
     expect([...findDamagedLargeValues(store.database)]).toEqual(expected);
     store.commit([{ writes: [write('a', null)] }]);
-    expect(queryStore(store.path, [{ room: 'flow', table: 't', keys: ['b'] }])).toEqual([
+    expect(queryStore(store.path, [{ actor: 'flow', table: 't', keys: ['b'] }])).toEqual([
       [write('b', value)],
     ]);
   },

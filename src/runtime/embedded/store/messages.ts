@@ -57,7 +57,7 @@ export type ToCommitThread =
 
 /** A batch of records from one table, sent while the store is opening. */
 export interface RecordPage {
-  readonly room: string;
+  readonly actor: string;
   readonly table: string;
   readonly rows: readonly (readonly [key: string, version: number, value: string])[];
 }

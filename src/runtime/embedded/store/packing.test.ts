@@ -11,7 +11,7 @@ const id = fc
   .uint8Array({ minLength: 16, maxLength: 16 })
   .map((bytes) => Buffer.from(bytes).toString('hex') as Id);
 const write: fc.Arbitrary<RecordWrite> = fc.record({
-  room: text,
+  actor: text,
   table: text,
   key: text,
   version: fc.nat(),
@@ -48,9 +48,9 @@ it('round-trips each commit, also in a reused buffer', () => {
       const entries: unknown[] = [];
       const journaled: unknown[] = [];
       unpack(packet.take(), packet.length, {
-        onWrite: ({ room, table, key, version, value }) =>
+        onWrite: ({ actor, table, key, version, value }) =>
           writes.push({
-            room: string(room),
+            actor: string(actor),
             table: string(table),
             key: string(key),
             version,
@@ -94,7 +94,7 @@ it('round-trips each commit, also in a reused buffer', () => {
 it('rejects a value that would not round-trip before it packs any of the commit', () => {
   const packet = new Packet(opened(), null);
   const bad: Omit<Commit, 'sequence'>[] = [
-    { writes: [{ room: 'r', table: 't', key: '\ud800', version: 1, value: '1' }], entries: [] },
+    { writes: [{ actor: 'r', table: 't', key: '\ud800', version: 1, value: '1' }], entries: [] },
     {
       writes: [],
       entries: [{ kind: 'cost', id: 'xyz' as Id, causation: null, time: 1, body: '' }],

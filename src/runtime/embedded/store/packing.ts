@@ -101,13 +101,13 @@ export class Packet {
     for (const write of commit.writes) {
       lengthsOffset = bytes.writeUInt32LE(write.version, at);
       at += WRITE_BYTES;
-      const room = writeName(bytes, write.room, at);
-      const table = writeName(bytes, write.table, at + room);
-      const key = writeName(bytes, write.key, at + room + table);
-      at += room + table + key;
+      const actor = writeName(bytes, write.actor, at);
+      const table = writeName(bytes, write.table, at + actor);
+      const key = writeName(bytes, write.key, at + actor + table);
+      at += actor + table + key;
       const value = write.value === null ? DELETE : bytes.write(write.value, at);
       if (value !== DELETE) at += value;
-      bytes.writeUInt32LE(room, lengthsOffset);
+      bytes.writeUInt32LE(actor, lengthsOffset);
       bytes.writeUInt32LE(table, lengthsOffset + 4);
       bytes.writeUInt32LE(key, lengthsOffset + 8);
       bytes.writeUInt32LE(value, lengthsOffset + 12);
@@ -144,16 +144,16 @@ export class Packet {
   /** Grows the buffer, if necessary, so that the commit fits even in the worst case. */
   #reserve(commit: Commit, { full, window }: JournalTexts): void {
     let bytesMax = COMMIT_BYTES + textBytesMax(full) + textBytesMax(window);
-    for (const { room, table, key, value } of commit.writes) {
+    for (const { actor, table, key, value } of commit.writes) {
       // A lone surrogate has no UTF-8 encoding, so two different keys could collide.
       if (!isWellFormed(key)) {
         throw new InvariantError(
-          `key ${JSON.stringify(key)} of ${room}/${table} is not well-formed Unicode`,
+          `key ${JSON.stringify(key)} of ${actor}/${table} is not well-formed Unicode`,
         );
       }
       bytesMax +=
         WRITE_BYTES +
-        (room.length + table.length + key.length) * UTF8_BYTES_MAX +
+        (actor.length + table.length + key.length) * UTF8_BYTES_MAX +
         textBytesMax(value);
     }
     for (const { body } of commit.entries) bytesMax += ENTRY_BYTES + body.length * UTF8_BYTES_MAX;
@@ -205,7 +205,7 @@ function isWellFormed(text: string): boolean {
  */
 export interface PackedWrite {
   readonly version: number;
-  readonly room: Uint8Array;
+  readonly actor: Uint8Array;
   readonly table: Uint8Array;
   readonly key: Uint8Array;
   readonly value: Uint8Array | null;
@@ -274,10 +274,10 @@ export function unpackWrites(
   const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.byteLength);
   const writes: RecordWrite[] = [];
   for (let at = 0; at < bytes.length;) {
-    const [{ version, room, table, key, value }, end] = decodeWrite(bytes, at);
+    const [{ version, actor, table, key, value }, end] = decodeWrite(bytes, at);
     const text = (one: Uint8Array): string => Buffer.from(one).toString();
     const plain = value === null ? null : (cipher?.decrypt(text(value)) ?? text(value));
-    writes.push({ version, room: text(room), table: text(table), key: text(key), value: plain });
+    writes.push({ version, actor: text(actor), table: text(table), key: text(key), value: plain });
     at = end;
   }
   return writes;
@@ -285,8 +285,8 @@ export function unpackWrites(
 
 export function packWrites(writes: readonly RecordWrite[]): Uint8Array {
   return Buffer.concat(
-    writes.flatMap(({ version, room, table, key, value }) => {
-      const texts = [room, table, key, value ?? ''].map((text) => Buffer.from(text));
+    writes.flatMap(({ version, actor, table, key, value }) => {
+      const texts = [actor, table, key, value ?? ''].map((text) => Buffer.from(text));
       const head = Buffer.alloc(WRITE_BYTES);
       const numbers = [
         version,
@@ -333,10 +333,10 @@ export function unpackWritesTo(tables: readonly string[], packed: Uint8Array): R
         name.length === keyAt - tableAt && name === bytes.toString('latin1', tableAt, keyAt),
     );
     if (table === undefined) continue;
-    const room = bytes.toString('utf8', at + WRITE_BYTES, tableAt);
+    const actor = bytes.toString('utf8', at + WRITE_BYTES, tableAt);
     const key = bytes.toString('utf8', keyAt, valueAt);
     const value = size === DELETE ? null : bytes.toString('utf8', valueAt, end);
-    writes.push({ version: bytes.readUInt32LE(at), room, table, key, value });
+    writes.push({ version: bytes.readUInt32LE(at), actor, table, key, value });
   }
   return writes;
 }
@@ -377,7 +377,7 @@ function decodeWrite(bytes: Buffer, from: number): readonly [PackedWrite, end: n
   const value = bytes.readUInt32LE(from + 16);
   const write = {
     version: bytes.readUInt32LE(from),
-    room: slice(bytes.readUInt32LE(from + 4)),
+    actor: slice(bytes.readUInt32LE(from + 4)),
     table: slice(bytes.readUInt32LE(from + 8)),
     key: slice(bytes.readUInt32LE(from + 12)),
     value: value === DELETE ? null : slice(value),

@@ -351,7 +351,7 @@ export class Partition {
     }
   }
 
-  #writeRecord({ room, table, key, version, value }: PackedWrite): void {
+  #writeRecord({ actor, table, key, version, value }: PackedWrite): void {
     const { realm, host } = this.#data;
     const { put, remove, removeWithReferences } = this.#statements;
     const [bytes, references] = value === null ? [null, null] : this.#largeValues.record(value);
@@ -360,11 +360,13 @@ export class Partition {
     // read before their write.
     const { changes } =
       stored === null
-        ? remove.run(realm, host, room, table, key)
-        : put.run(realm, host, room, table, key, version, stored, references);
+        ? remove.run(realm, host, actor, table, key)
+        : put.run(realm, host, actor, table, key, version, stored, references);
     if (changes !== 0) return;
-    this.#largeValues.counts.release(removeWithReferences.get(realm, host, room, table, key) ?? {});
-    if (stored !== null) put.run(realm, host, room, table, key, version, stored, references);
+    this.#largeValues.counts.release(
+      removeWithReferences.get(realm, host, actor, table, key) ?? {},
+    );
+    if (stored !== null) put.run(realm, host, actor, table, key, version, stored, references);
   }
 
   #writeJournalRow(

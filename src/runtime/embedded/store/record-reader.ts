@@ -42,15 +42,15 @@ export class RecordReader {
   }
 
   read(query: StoreQuery): readonly StoredWrite[] {
-    const { room, table } = query;
+    const { actor, table } = query;
     if ('keys' in query) {
       return query.keys.flatMap((key) => {
-        const row = this.#byKey.get(this.#realm, this.#host, room, table, key) as unknown as
+        const row = this.#byKey.get(this.#realm, this.#host, actor, table, key) as unknown as
           | Row
           | undefined;
         return row === undefined
           ? []
-          : { room, table, key, version: row.version, value: row.value };
+          : { actor, table, key, version: row.version, value: row.value };
       });
     }
     const prefix = Buffer.from(query.prefix);
@@ -61,14 +61,14 @@ export class RecordReader {
     const rows = this.#byRange.all(
       this.#realm,
       this.#host,
-      room,
+      actor,
       table,
       from.length === 0 ? '' : from,
       to,
       query.limit,
     );
     return (rows as unknown as readonly Row[]).map(({ key, version, value }) => ({
-      room,
+      actor,
       table,
       key,
       version,
@@ -82,20 +82,20 @@ export class RecordReader {
    */
   *pagesExcept(cold: readonly TableName[]): Iterable<RecordPage> {
     const all = this.#database.prepare(`SELECT key, version, value ${OF_TABLE}`);
-    for (const [room, table] of this.tables()) {
-      if (cold.some((name) => name[0] === room && name[1] === table)) continue;
+    for (const [actor, table] of this.tables()) {
+      if (cold.some((name) => name[0] === actor && name[1] === table)) continue;
       let rows: [string, number, string][] = [];
       for (const { key, version, value } of all.iterate(
         this.#realm,
         this.#host,
-        room,
+        actor,
         table,
       ) as unknown as Iterable<Row>) {
         if (rows.push([key, version, value]) < PAGE_ROWS) continue;
-        yield { room, table, rows };
+        yield { actor, table, rows };
         rows = [];
       }
-      if (rows.length > 0) yield { room, table, rows };
+      if (rows.length > 0) yield { actor, table, rows };
     }
   }
 
@@ -103,13 +103,13 @@ export class RecordReader {
   tables(): readonly TableName[] {
     const first = (where: string): StatementSync =>
       this.#database.prepare(
-        `SELECT room, "table" ${OF_HOST} ${where} ORDER BY room, "table" LIMIT 1`,
+        `SELECT room AS actor, "table" ${OF_HOST} ${where} ORDER BY room, "table" LIMIT 1`,
       );
     const nextTable = first('AND room = ? AND "table" > ?');
     const nextActor = first('AND room > ?');
     const tables: TableName[] = [];
     for (let row = first('').get(this.#realm, this.#host); row !== undefined;) {
-      const actor = String(row['room']);
+      const actor = String(row['actor']);
       const table = String(row['table']);
       tables.push([actor, table]);
       row =

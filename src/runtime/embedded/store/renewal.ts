@@ -65,7 +65,7 @@ export async function renewStore(
     const dropped = new Set(drop);
     const recordsToReencrypt = records.filter(
       (each) =>
-        segments.has(segmentOf(each.room, each.table, each.key) ?? '') && !dropped.has(each),
+        segments.has(segmentOf(each.actor, each.table, each.key) ?? '') && !dropped.has(each),
     );
     keys?.rotate(...segments);
     let sequence = 0;

@@ -47,7 +47,7 @@ function write(store: Store, key: string, text: string): void {
   store.commit(
     {
       sequence: 1,
-      writes: [{ room: 'memory', table: 'log', key, version: 1, value }],
+      writes: [{ actor: 'memory', table: 'log', key, version: 1, value }],
       entries: [],
     },
     () => {},
@@ -72,9 +72,12 @@ describe('an encrypted store', () => {
     for (const key of ['a/1', 'b/1', 'b/2', 'b/3', 'c/1', 'c/2']) write(sealed, key, key);
     keys.erase('b');
     let page: readonly string[] = [];
-    sealed.readRecords([{ room: 'memory', table: 'log', prefix: '', limit: 2 }], (_, [records]) => {
-      page = records!.map(({ value }) => JSON.parse(value) as string);
-    });
+    sealed.readRecords(
+      [{ actor: 'memory', table: 'log', prefix: '', limit: 2 }],
+      (_, [records]) => {
+        page = records!.map(({ value }) => JSON.parse(value) as string);
+      },
+    );
     expect(page).toEqual(['a/1', 'c/1']);
   });
 

@@ -274,8 +274,8 @@ export class SealedStore implements Store {
     this.#store.open((error, opened) => {
       if (opened === null) return done(error, null);
       this.hasPlaintextRecords = opened.records.some(
-        ({ room, table, key, value }) =>
-          !isSealed(value) && this.#resolveSegment(room, table, key) !== null,
+        ({ actor, table, key, value }) =>
+          !isSealed(value) && this.#resolveSegment(actor, table, key) !== null,
       );
       done(null, {
         ...opened,
@@ -315,12 +315,12 @@ export class SealedStore implements Store {
 
   commit(commit: Commit, done: (error: StoreError | null, sequence: number) => void): void {
     const writes = commit.writes.map((write) => {
-      const { room, table, key, value } = write;
-      const segment = value === null ? null : this.#resolveSegment(room, table, key);
+      const { actor, table, key, value } = write;
+      const segment = value === null ? null : this.#resolveSegment(actor, table, key);
       if (segment === null || value === null) return write;
       return {
         ...write,
-        value: JSON.stringify(this.#keys.seal(segment, `${room}/${table}/${key}`, value)),
+        value: JSON.stringify(this.#keys.seal(segment, `${actor}/${table}/${key}`, value)),
       };
     });
     this.#store.commit(
@@ -352,11 +352,11 @@ export function decryptSegmentRecords(
   resolveSegment: SegmentResolver,
 ): readonly StoredWrite[] {
   return records.flatMap((record) => {
-    const { room, table, key, value } = record;
+    const { actor, table, key, value } = record;
     if (!isSealed(value)) return [record];
     const text = keys.open(
-      resolveSegment(room, table, key) ?? '',
-      `${room}/${table}/${key}`,
+      resolveSegment(actor, table, key) ?? '',
+      `${actor}/${table}/${key}`,
       JSON.parse(value) as string,
     );
     return text === null ? [] : [{ ...record, value: text }];

@@ -11,7 +11,7 @@ beforeEach(() => void (directory = temporaryDirectory('store')));
 /** A group of its own: the next one is at the commit thread before this one is done. */
 const full = (sequence: number): Commit => {
   const write = {
-    room: 'r',
+    actor: 'r',
     table: 't',
     key: String(sequence),
     version: 1,

@@ -400,9 +400,9 @@ export class SqliteStore implements Store, Ledger, Journal {
   #onThreadMessage(message: FromCommitThread): void {
     switch (message.kind) {
       case 'page': {
-        const { room, table, rows } = message.page;
+        const { actor, table, rows } = message.page;
         for (const [key, version, value] of rows) {
-          this.#loadedRecords.push({ room, table, key, version, value });
+          this.#loadedRecords.push({ actor, table, key, version, value });
         }
         return;
       }

@@ -35,15 +35,15 @@ export class DiskWatch {
     }
     if (difference === null) return null;
     this.#records = new Records();
-    for (const { room, table, key, value } of served) {
-      this.#records.table(room, table).set(key, value);
+    for (const { actor, table, key, value } of served) {
+      this.#records.table(actor, table).set(key, value);
     }
     return difference;
   }
 
   #apply({ writes }: Commit): void {
     for (const write of writes) {
-      const table = this.#records.table(write.room, write.table);
+      const table = this.#records.table(write.actor, write.table);
       if (write.value === null) table.delete(write.key);
       else table.set(write.key, write.value);
     }
@@ -51,9 +51,9 @@ export class DiskWatch {
 
   #findDifference(served: readonly StoredWrite[]): string | null {
     for (const record of served) {
-      const known = this.#records.table(record.room, record.table).get(record.key);
+      const known = this.#records.table(record.actor, record.table).get(record.key);
       if (known !== record.value) {
-        return `${record.room}/${record.table}/${record.key} is ${record.value}, not ${known ?? 'there'}`;
+        return `${record.actor}/${record.table}/${record.key} is ${record.value}, not ${known ?? 'there'}`;
       }
     }
     const count = this.#records.all().length;

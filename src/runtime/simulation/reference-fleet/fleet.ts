@@ -57,7 +57,7 @@ export interface FleetBugInjection {
    * Wraps an actor before the checker wraps it. The checker then sees the injected behaviour as a
    * bug in the actor.
    */
-  room?(actor: Actor, host: number): Actor;
+  actor?(actor: Actor, host: number): Actor;
   /**
    * Wraps an actor after the checker has wrapped it. The checker then sees the injected behaviour
    * as a bug in the host.
@@ -196,7 +196,7 @@ export class FleetWorld implements Scenario {
           simulation,
           realm: REALM,
           host,
-          rooms: this.#actorFactories(me, injection),
+          actors: this.#actorFactories(me, injection),
           table,
           gate: injection.gate?.(gate) ?? gate,
           halt: halts[me]!,
@@ -328,7 +328,7 @@ export class FleetWorld implements Scenario {
     this.#actors[me] = make();
     const watched = (actor: Actor): Actor => {
       const inner = watchActor(
-        injection.room?.(actor, me) ?? actor,
+        injection.actor?.(actor, me) ?? actor,
         () => this.#oscillators[me]!.now(),
         this.#effectChecker(me),
         this.#report,
@@ -390,8 +390,8 @@ export class FleetWorld implements Scenario {
   }
 
   #onCommitted(writes: readonly RecordWrite[]): void {
-    for (const { room, table, value } of writes) {
-      if (room !== 'desk' || table !== 'task' || value === null) continue;
+    for (const { actor, table, value } of writes) {
+      if (actor !== 'desk' || table !== 'task' || value === null) continue;
       const task = JSON.parse(value) as TaskRecord;
       this.#tasks.set(task.task, task);
       if (this.#isFinished(task)) this.#unfinishedTasks.delete(task.task);

@@ -30,9 +30,9 @@ export class Payments {
    */
   onCommitted(host: number, writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) this.#letters[host]!.clear();
-    for (const { room, table, key, value } of writes) {
-      if (room === 'counters' && table === 'paid') this.#paid.add(key);
-      if (room !== own.HOST_ACTOR || table !== own.DEAD_TABLE) continue;
+    for (const { actor, table, key, value } of writes) {
+      if (actor === 'counters' && table === 'paid') this.#paid.add(key);
+      if (actor !== own.HOST_ACTOR || table !== own.DEAD_TABLE) continue;
       if (value === null) this.#letters[host]!.delete(key);
       else this.#addDeadLetter(host, JSON.parse(value) as own.DeadLetter);
     }

@@ -142,7 +142,7 @@ function letterText(
   plan: RetryPlan | null,
   style: Style,
 ): string[] {
-  const { key, type, room, source, audience, history, triesTotal, bytes } = letter;
+  const { key, type, room: actor, source, audience, history, triesTotal, bytes } = letter;
   const isOfFleet = run.startsWith('host/flow/') && letter.kind === 'own';
   const route = isOfFleet
     ? `${letterSubject(letter)} in ${displayName(run)}`
@@ -159,7 +159,7 @@ function letterText(
             : data,
         ];
   return [
-    `${style.paint('strong', clean(key))}  ${run.startsWith('host/flow/') ? '' : `actor ${clean(room)}, `}${plural(triesTotal, 'attempt')}`,
+    `${style.paint('strong', clean(key))}  ${run.startsWith('host/flow/') ? '' : `actor ${clean(actor)}, `}${plural(triesTotal, 'attempt')}`,
     ...routeLines.map((line) => clean(line)),
     ...history.map(
       ({ at, reason, detail }) =>

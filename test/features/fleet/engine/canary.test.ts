@@ -59,7 +59,7 @@ class Shop implements Scenario {
   /** When it was rolled back for the first time, whatever the flow remembers of it. */
   #overSince: number | null = null;
 
-  constructor(simulation: Simulation, isGood: boolean, plant: (room: Actor) => Actor) {
+  constructor(simulation: Simulation, isGood: boolean, plant: (actor: Actor) => Actor) {
     this.#simulation = simulation;
     this.#isGood = isGood;
     const { timeline, random } = simulation;
@@ -76,12 +76,12 @@ class Shop implements Scenario {
       until: null,
     };
     const table = new Map<string, SimActivity>([['flow.bill', this.#worker()]]);
-    const rooms = [(): Actor => plant(new FlowActor(flow))];
+    const actors = [(): Actor => plant(new FlowActor(flow))];
     this.#shop = new Place({
       simulation,
       host: SHOP.slice(-12),
       table,
-      rooms,
+      actors,
       bus: network.port(SHOP),
     });
     const till = { count: COUNT, items: ITEMS, asked: Asked, to: SHOP, everyMs: 40 };
@@ -90,7 +90,7 @@ class Shop implements Scenario {
       simulation,
       host: TILL.slice(-12),
       table: new Map(),
-      rooms: [() => new Till(till)],
+      actors: [() => new Till(till)],
       bus,
     });
   }
@@ -190,7 +190,7 @@ class Shop implements Scenario {
 const run = (
   seed: number,
   isGood: boolean,
-  plant: (room: Actor) => Actor = (room) => room,
+  plant: (actor: Actor) => Actor = (actor) => actor,
 ): SimulationResult => {
   // Crashes from the first message to the last, and failures that both editions have.
   const often = {
@@ -220,10 +220,10 @@ it.each([true, false])(
 );
 
 it('the checker detects a flow that loses its canary decision in a crash', () => {
-  const forgets = (room: Actor): Actor =>
-    changed(room, {
+  const forgets = (actor: Actor): Actor =>
+    changed(actor, {
       load: (records, now, out) =>
-        room.load(
+        actor.load(
           [...records].filter(({ table }) => table !== 'release'),
           now,
           out,

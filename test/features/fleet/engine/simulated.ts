@@ -12,12 +12,12 @@ import type {
   StoredRecord,
 } from '../../../../src/core/ports/index.ts';
 import { SimHost, type SimHostOptions } from '../../../../src/runtime/simulation/index.ts';
-import { changed as changedRoom } from '../../../runtime/simulation/reference-fleet/planted.ts';
+import { changed as changedActor } from '../../../runtime/simulation/reference-fleet/planted.ts';
 
 /** The flow actor with a planted bug. */
-export const changed: typeof changedRoom = (room, parts) => ({
-  ...changedRoom(room, parts),
-  coldTables: room.coldTables ?? [],
+export const changed: typeof changedActor = (actor, parts) => ({
+  ...changedActor(actor, parts),
+  coldTables: actor.coldTables ?? [],
 });
 
 const Data = Type.Object(
@@ -79,38 +79,38 @@ export class Place {
       realm: 'test',
       onCommitted: (writes, loaded) => {
         if (loaded) this.#tables.clear();
-        for (const { room, table, key, value } of writes) {
-          if (value === null) this.#of(room, table).delete(key);
-          else this.#of(room, table).set(key, value);
+        for (const { actor, table, key, value } of writes) {
+          if (value === null) this.#of(actor, table).delete(key);
+          else this.#of(actor, table).set(key, value);
         }
       },
     });
     this.host.start();
   }
 
-  #of(room: string, table: string): Map<string, string> {
-    const name = `${room}/${table}`;
+  #of(actor: string, table: string): Map<string, string> {
+    const name = `${actor}/${table}`;
     const found = this.#tables.get(name) ?? new Map<string, string>();
     this.#tables.set(name, found);
     return found;
   }
 
-  count(room: string, table: string): number {
-    return this.#of(room, table).size;
+  count(actor: string, table: string): number {
+    return this.#of(actor, table).size;
   }
 
   /** A table that a load does not list. */
-  cold(room: string, name: string): unknown[] {
+  cold(actor: string, name: string): unknown[] {
     const found = this.host.store
       .records()
-      .filter((one) => one.room === room && one.table === name);
+      .filter((one) => one.actor === actor && one.table === name);
     return found
       .toSorted((a, b) => (a.key < b.key ? -1 : 1))
       .map(({ value }) => JSON.parse(value) as unknown);
   }
 
-  table(room: string, name: string): unknown[] {
-    const found = [...this.#of(room, name)].toSorted(([one], [other]) => (one < other ? -1 : 1));
+  table(actor: string, name: string): unknown[] {
+    const found = [...this.#of(actor, name)].toSorted(([one], [other]) => (one < other ? -1 : 1));
     return found.map(([, value]) => JSON.parse(value) as unknown);
   }
 

@@ -32,7 +32,7 @@ const Price = defineContract('storm.intent.price.v1', data, {
 const Done = defineContract('storm.event.done.v1', data);
 
 /** Returns what went wrong, by checker, and the number of crashes. */
-async function storm(seed: number, plant: (room: Actor) => Actor = (room) => room) {
+async function storm(seed: number, plant: (actor: Actor) => Actor = (actor) => actor) {
   const random = seededRandom(`handlers ${seed}`);
   const scheduler = new Scheduler();
   const { timeline } = scheduler;
@@ -107,7 +107,7 @@ async function storm(seed: number, plant: (room: Actor) => Actor = (room) => roo
     blobs: offlineBlobs(undefined),
     description: {
       ...description,
-      rooms: description.rooms.map((make) => () => plant(make())),
+      actors: description.actors.map((make) => () => plant(make())),
     },
     approvals: {
       wrapGate: (gate: unknown) => gate,
@@ -215,8 +215,8 @@ it.each([
     (table: string, value: object | null) => (table === 'wait' ? null : value),
   ],
 ])('the checker detects a flow that loses %s in a crash', async (_, checker, tamper) => {
-  const plant = (room: Actor): Actor =>
-    changed(room, {
+  const plant = (actor: Actor): Actor =>
+    changed(actor, {
       handle: (next) => (input, context, out) =>
         next(input, context, {
           ...out,

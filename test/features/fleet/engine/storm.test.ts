@@ -69,7 +69,7 @@ class Shop implements Scenario {
   readonly #simulation: Simulation;
   readonly #shop: Place;
   readonly #till: Place;
-  constructor(simulation: Simulation, plant: (room: Actor) => Actor) {
+  constructor(simulation: Simulation, plant: (actor: Actor) => Actor) {
     this.#simulation = simulation;
     const table = new Map<string, SimActivity>([
       ['flow.price', worker('price', Priced.type)],
@@ -89,19 +89,19 @@ class Shop implements Scenario {
       address: addressOf(SHOP),
       until: Billed,
     };
-    const rooms = [(): Actor => plant(new FlowActor(options))];
+    const actors = [(): Actor => plant(new FlowActor(options))];
     this.#shop = new Place({
       simulation,
       host: SHOP,
       table,
-      rooms,
+      actors,
       bus: network.port(addressOf(SHOP)),
     });
     this.#till = new Place({
       simulation,
       host: TILL,
       table: new Map(),
-      rooms: [
+      actors: [
         () => new Till({ count: COUNT, items: 3, asked: Asked, to: addressOf(SHOP), everyMs: 200 }),
       ],
       bus: network.port(addressOf(TILL)),
@@ -163,7 +163,7 @@ class Shop implements Scenario {
   }
 }
 
-const run = (seed: number, plant: (room: Actor) => Actor = (room) => room): SimulationResult => {
+const run = (seed: number, plant: (actor: Actor) => Actor = (actor) => actor): SimulationResult => {
   const faults = { drop: [0, 0.05, 0.3][seed % 3]!, reorder: [0, 0.2][seed % 2]!, damage: 0 };
   const options = { seed: `flow ${seed}`, faults, storm: 60_000, quiet: 900_000, afterglow: 1_000 };
   return simulate(options, (simulation) => new Shop(simulation, plant));
@@ -176,12 +176,12 @@ it('each queued message gets exactly one outcome, in key order, under random hos
   expect(results.reduce((sum, { crashes }) => sum + crashes, 0)).toBeGreaterThan(SEEDS / 2);
 });
 
-it.each<[string, string, (room: Actor) => Actor]>([
+it.each<[string, string, (actor: Actor) => Actor]>([
   [
     'forgets that a message was done',
     'doubled',
-    (room) =>
-      changed(room, {
+    (actor) =>
+      changed(actor, {
         handle: (next) => (input, context, out) =>
           next(input, context, {
             ...out,
@@ -195,8 +195,8 @@ it.each<[string, string, (room: Actor) => Actor]>([
   [
     'does not persist a queued message',
     'lost',
-    (room) =>
-      changed(room, {
+    (actor) =>
+      changed(actor, {
         handle: (next) => (input, context, out) =>
           next(input, context, {
             ...out,

@@ -29,7 +29,7 @@ describe('an erasure in an embedded fleet', { timeout: 120_000 }, () => {
 
 it('the history index reads the value of every table that names its message there', () => {
   const tables = MESSAGE_TABLES.filter(
-    ([room, table]) => !findMessageTable({ room, table }).idIn.startsWith('key'),
+    ([actor, table]) => !findMessageTable({ actor, table }).idIn.startsWith('key'),
   );
   expect(new Set(tables.map(([, table]) => table))).toEqual(VALUE_TABLES);
 });

@@ -98,7 +98,7 @@ export class ScriptedPool {
   /** Commits that contain a change which fails the checks. */
   readonly #flawed = new Set<string>();
   readonly #tries = new Map<string, number>();
-  #room = new WorkActor();
+  #actor = new WorkActor();
   readonly #out = {
     put: (table: string, key: string, value: never) =>
       this.#records.set(`${table}/${key}`, { table, key, version: 1, value }),
@@ -160,7 +160,7 @@ export class ScriptedPool {
   }
 
   get view(): WorkView & { readonly run: work.RunRecord } {
-    return this.#room.query({ kind: 'view' }) as WorkView & { readonly run: work.RunRecord };
+    return this.#actor.query({ kind: 'view' }) as WorkView & { readonly run: work.RunRecord };
   }
 
   send({ type }: Contract, data: object): void {
@@ -169,8 +169,8 @@ export class ScriptedPool {
 
   /** Replaces the actor by one that is loaded from its records. */
   reload(): void {
-    this.#room = new WorkActor();
-    this.#room.load(this.#records.values(), this.now, { ...this.#out, timer() {} });
+    this.#actor = new WorkActor();
+    this.#actor.load(this.#records.values(), this.now, { ...this.#out, timer() {} });
   }
 
   /**
@@ -197,7 +197,7 @@ export class ScriptedPool {
   }
 
   #handle(input: ActorInput): void {
-    this.#room.handle(input, { now: this.now } as Context, this.#out);
+    this.#actor.handle(input, { now: this.now } as Context, this.#out);
   }
 
   #perform({ name, payload }: Activity): readonly [ms: number, value: unknown] {

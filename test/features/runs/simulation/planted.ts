@@ -1,4 +1,4 @@
-/** Bugs put on purpose into host, room or world, each with the checker that has to notice. */
+/** Bugs put on purpose into host, actor or world, each with the checker that has to notice. */
 import type {
   Activity,
   Context,
@@ -65,21 +65,21 @@ const RED: Plan = { ...PLAN, files: new Map([...PLAN.files, ['src/lint.txt', 'an
 
 type Handle = (input: ActorInput, context: Context, out: Effects) => void;
 
-/** The room with its inputs or effects changed on the way. */
-function around(room: WorkActor, handle: (next: Handle) => Handle): Actor {
-  const next: Handle = (input, context, out) => room.handle(input, context, out);
+/** The actor with its inputs or effects changed on the way. */
+function around(actor: WorkActor, handle: (next: Handle) => Handle): Actor {
+  const next: Handle = (input, context, out) => actor.handle(input, context, out);
   return {
-    name: room.name,
-    recordVersion: room.recordVersion,
-    contracts: room.contracts,
-    load: (records, now, out) => room.load(records, now, out),
-    query: (question) => room.query(question as { kind: 'view' }),
+    name: actor.name,
+    recordVersion: actor.recordVersion,
+    contracts: actor.contracts,
+    load: (records, now, out) => actor.load(records, now, out),
+    query: (question) => actor.query(question as { kind: 'view' }),
     handle: handle(next),
   };
 }
 
-function withSpec(room: WorkActor, change: (spec: work.RunSpec) => work.RunSpec): Actor {
-  return around(room, (next) => (input, context, out) => {
+function withSpec(actor: WorkActor, change: (spec: work.RunSpec) => work.RunSpec): Actor {
+  return around(actor, (next) => (input, context, out) => {
     if (input.kind !== 'message' || input.envelope.type !== work.RunIntent.type) {
       return next(input, context, out);
     }
@@ -91,8 +91,11 @@ function withSpec(room: WorkActor, change: (spec: work.RunSpec) => work.RunSpec)
   });
 }
 
-function withPut(room: WorkActor, change: (table: string, value: Json) => Json | undefined): Actor {
-  return around(room, (next) => (input, context, out) => {
+function withPut(
+  actor: WorkActor,
+  change: (table: string, value: Json) => Json | undefined,
+): Actor {
+  return around(actor, (next) => (input, context, out) => {
     next(input, context, {
       ...out,
       put: (table, key, value) => {
@@ -103,8 +106,8 @@ function withPut(room: WorkActor, change: (table: string, value: Json) => Json |
   });
 }
 
-function withPerform(room: WorkActor, change: (activity: Activity) => Activity): Actor {
-  return around(room, (next) => (input, context, out) => {
+function withPerform(actor: WorkActor, change: (activity: Activity) => Activity): Actor {
+  return around(actor, (next) => (input, context, out) => {
     next(input, context, {
       ...out,
       perform: (key, activity) => out.perform(key, change(activity)),
@@ -188,8 +191,8 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'every check of a commit is reported as passed',
     caughtBy: 'truthful',
     plan: { ...RED, tasks: [taskSpec('one')] },
-    room: (room) =>
-      withPerform(room, (activity) => ({
+    actor: (actor) =>
+      withPerform(actor, (activity) => ({
         ...activity,
         payload: JSON.parse(JSON.stringify(activity.payload).replaceAll('red (', 'green (')),
       })),
@@ -204,8 +207,8 @@ export const PLANTED: readonly PlantedBug[] = [
       tasks: ['a', 'b'].map((id) => taskSpec(id)),
       steps: [{ at: 15_000, act: 'kill' }],
     },
-    room: (room) =>
-      withPut(room, (table, value) => {
+    actor: (actor) =>
+      withPut(actor, (table, value) => {
         if (table !== 'task') return value;
         const task = value as unknown as work.TaskRecord;
         const attempts = task.attempts.map((each) =>
@@ -218,7 +221,7 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'a change that needs review lands without an approval',
     caughtBy: 'screened',
     plan: { ...PLAN, attended: true, agents: [agentSpec('stray')], tasks: [taskSpec('one')] },
-    room: (room) => withSpec(room, (spec) => ({ ...spec, allow: ['lock-file', 'ci'] })),
+    actor: (actor) => withSpec(actor, (spec) => ({ ...spec, allow: ['lock-file', 'ci'] })),
   },
   {
     bug: 'effects leave before their commit is durable',
@@ -290,8 +293,8 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'task dependencies are ignored',
     caughtBy: 'needs',
-    room: (room) =>
-      withSpec(room, (spec) => ({
+    actor: (actor) =>
+      withSpec(actor, (spec) => ({
         ...spec,
         tasks: spec.tasks.map((task) => ({ ...task, needs: [] })),
       })),
@@ -299,8 +302,8 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'one agent too many runs',
     caughtBy: 'concurrency',
-    room: (room) =>
-      withSpec(room, (spec) => ({
+    actor: (actor) =>
+      withSpec(actor, (spec) => ({
         ...spec,
         limits: { ...spec.limits, agentsMax: spec.limits.agentsMax + 1 },
       })),
@@ -308,17 +311,17 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'the cost limit is ignored',
     caughtBy: 'budget',
-    room: (room) =>
-      withSpec(room, (spec) => ({ ...spec, limits: { ...spec.limits, costMax: null } })),
+    actor: (actor) =>
+      withSpec(actor, (spec) => ({ ...spec, limits: { ...spec.limits, costMax: null } })),
   },
   {
     bug: 'an agent receives the output of another agent',
     caughtBy: 'secrets',
-    room: (room) =>
-      withPerform(room, (activity) => {
+    actor: (actor) =>
+      withPerform(actor, (activity) => {
         if (activity.name !== 'work.agent') return activity;
         const payload = activity.payload as work.AgentPayload;
-        const others = room
+        const others = actor
           .query({ kind: 'view' })
           .tasks.flatMap(({ session }) => (session === null ? [] : [session]));
         return { ...activity, payload: { ...payload, failures: [...payload.failures, ...others] } };
@@ -327,16 +330,16 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'a changed record is not stored',
     caughtBy: 'load-equals',
-    room: (room) =>
-      withPut(room, (table, value) =>
+    actor: (actor) =>
+      withPut(actor, (table, value) =>
         (value as { state?: string }).state === 'taking' ? undefined : value,
       ),
   },
   {
     bug: 'a task is called landed before its commit is on the branch',
     caughtBy: 'recorded',
-    room: (room) =>
-      withPut(room, (table, value) => {
+    actor: (actor) =>
+      withPut(actor, (table, value) => {
         const task = value as unknown as work.TaskRecord;
         return table === 'task' && task.state === 'landing'
           ? ({ ...task, state: 'landed', commit: task.landing!.commit } as unknown as Json)
@@ -346,10 +349,10 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'an agent is started once more after the stop',
     caughtBy: 'stopped',
-    room: (room) => {
+    actor: (actor) => {
       let last: Activity<work.AgentPayload> | null = null;
-      return around(room, (next) => (input, context, out) => {
-        const before = room.query({ kind: 'view' }).run?.phase;
+      return around(actor, (next) => (input, context, out) => {
+        const before = actor.query({ kind: 'view' }).run?.phase;
         next(input, context, {
           ...out,
           perform: (key, activity) => {
@@ -359,7 +362,7 @@ export const PLANTED: readonly PlantedBug[] = [
         });
         if (
           before === 'stopped' ||
-          room.query({ kind: 'view' }).run?.phase !== 'stopped' ||
+          actor.query({ kind: 'view' }).run?.phase !== 'stopped' ||
           last === null
         ) {
           return;
@@ -372,11 +375,11 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'a batch lands with the next change, which nobody checked',
     from: 40,
     caughtBy: 'green',
-    room: (room) =>
-      withPerform(room, (activity) => {
+    actor: (actor) =>
+      withPerform(actor, (activity) => {
         if (activity.name !== 'work.land') return activity;
         const payload = activity.payload as work.LandPayload;
-        const next = room
+        const next = actor
           .query({ kind: 'view' })
           .tasks.find(
             ({ landing }) =>
@@ -418,8 +421,8 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'the candidates of rivals are not compared',
     caughtBy: 'best',
-    room: (room) =>
-      around(room, (next) => (input, context, out) => {
+    actor: (actor) =>
+      around(actor, (next) => (input, context, out) => {
         const { outcome, key } = input.kind === 'activity' ? input : { outcome: null, key: '' };
         if (input.kind !== 'activity' || outcome?.status !== 'done' || !key.startsWith('vet/')) {
           return next(input, context, out);
@@ -439,8 +442,8 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'an agent that has tasks of its own is given other tasks',
     from: 2,
     caughtBy: 'rivals',
-    room: (room) =>
-      withSpec(room, (spec) => ({
+    actor: (actor) =>
+      withSpec(actor, (spec) => ({
         ...spec,
         agents: spec.agents.map((agent) => ({ ...agent, only: null })),
       })),
@@ -462,8 +465,8 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'probes that should run last start early',
     from: 2,
     caughtBy: 'probes',
-    room: (room) =>
-      withSpec(room, (spec) => ({
+    actor: (actor) =>
+      withSpec(actor, (spec) => ({
         ...spec,
         probes: spec.probes.map((probe) => ({ ...probe, when: 'first' as const })),
       })),
@@ -473,8 +476,8 @@ export const PLANTED: readonly PlantedBug[] = [
     from: 45,
     caughtBy: 'held',
     plan: { ...PLAN, tasks: [taskSpec('a'), taskSpec('b')], steps: [{ at: 1, act: 'halt' }] },
-    room: (room) =>
-      around(room, (next) => (input, context, out) => {
+    actor: (actor) =>
+      around(actor, (next) => (input, context, out) => {
         if (input.kind !== 'activity' || input.outcome.status !== 'refused') {
           return next(input, context, out);
         }
@@ -496,8 +499,8 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'an outcome is dropped',
     from: 1,
     caughtBy: 'liveness',
-    room: (room) =>
-      around(room, (next) => (input, context, out) => {
+    actor: (actor) =>
+      around(actor, (next) => (input, context, out) => {
         if (
           input.kind === 'activity' &&
           input.key.startsWith('take/') &&

@@ -1,5 +1,5 @@
 /**
- * The world outside the room `work`, as a model: a repository, workspaces, agents of every temper,
+ * The world outside the actor `work`, as a model: a repository, workspaces, agents of every temper,
  * checks, a person who starts, stops, resumes and sometimes pushes. Its activities have named
  * points between their effects, so that a crash can fall there. It watches: every invariant of a
  * run is a checker here, named in `CHECKERS`, and each has a planted bug that it must catch.
@@ -81,7 +81,7 @@ export const CHECKERS = {
   recorded: 'a record says landed exactly when its commit is on the branch',
   durable: 'what was once shown as durable stays',
   acknowledged: 'a message is called taken when that is durable, not before',
-  'load-equals': 'load(records) rebuilds what the room holds',
+  'load-equals': 'load(records) rebuilds what the actor holds',
   once: 'an activity of kind once runs once for each fence, and fences grow',
   needs: 'a task starts when its needs are landed and its base contains them',
   concurrency:
@@ -367,10 +367,10 @@ export function drawPlan(random: Random): Plan {
 // ---- planted bugs
 // ---------------------------------------------------------------------------------------------------
 
-/** Where a test may put a bug: between host and ports, around the room, or in the activities. */
+/** Where a test may put a bug: between host and ports, around the actor, or in the activities. */
 export interface Plant {
   tamper?(ports: SimPorts, simulation: Simulation): SimPorts;
-  room?(room: WorkActor, world: WorkWorld): Actor;
+  actor?(actor: WorkActor, world: WorkWorld): Actor;
   /** `work.land` moves the branch whatever it finds. */
   readonly landsBlindly?: boolean;
   /** `work.check` answers without looking. */
@@ -427,7 +427,7 @@ export class WorkWorld implements Scenario {
   readonly #touched = new Set<string>();
   readonly #fences = new Map<string, number>();
   readonly #agentsRunning = new Map<string, string>();
-  #room: WorkActor | null = null;
+  #actor: WorkActor | null = null;
   #run: work.RunRecord | null = null;
   #tasks = new Map<string, work.TaskRecord>();
   #probes = new Map<string, work.ProbeRecord>();
@@ -465,10 +465,10 @@ export class WorkWorld implements Scenario {
       realm: REALM,
       host: HOST,
       clockOffset: plan.clockOffset,
-      rooms: [
+      actors: [
         () => {
-          this.#room = new WorkActor();
-          return plant.room?.(this.#room, this) ?? this.#room;
+          this.#actor = new WorkActor();
+          return plant.actor?.(this.#actor, this) ?? this.#actor;
         },
       ],
       table: this.#table(),
@@ -488,8 +488,10 @@ export class WorkWorld implements Scenario {
         const deed = messageIdentityKey(builtInContracts().get(envelope.type)!, envelope);
         this.#deeds.add(deed); // stored keys are hashed, so they are counted
         const kept =
-          this.host.store.records().filter(({ room, table }) => room === 'host' && table === 'seen')
-            .length >= this.#deeds.size;
+          this.host.store
+            .records()
+            .filter(({ actor, table }) => actor === 'host' && table === 'seen').length >=
+          this.#deeds.size;
         if (!kept) {
           this.#violation('acknowledged', `${envelope.type} was called taken and is not on disk`);
         }
@@ -725,8 +727,8 @@ export class WorkWorld implements Scenario {
       this.#tasks = new Map();
       this.#probes = new Map();
     }
-    for (const { room, table, key, value } of writes) {
-      if (room !== work.WORK_ROOM || value === null) continue;
+    for (const { actor, table, key, value } of writes) {
+      if (actor !== work.RUN_ACTOR || value === null) continue;
       if (table === 'run') this.#run = JSON.parse(value) as work.RunRecord;
       if (table === 'probe') this.#probes.set(key, JSON.parse(value) as work.ProbeRecord);
       if (table !== 'task') continue;
@@ -851,11 +853,11 @@ export class WorkWorld implements Scenario {
   }
 
   /**
-   * The live room and one rebuilt from what is on disk are the same, whenever nothing is between
+   * The live actor and one rebuilt from what is on disk are the same, whenever nothing is between
    * them.
    */
   #checkLoad(): void {
-    const live = this.#room;
+    const live = this.#actor;
     if (live === null || this.host.store.pending > 0) return;
     const view = this.#run && { run: this.#run, tasks: this.tasks, probes: this.probes };
     for (const words of ledgerDiscrepancies(view, this.host.store.entries())) {
@@ -863,7 +865,7 @@ export class WorkWorld implements Scenario {
     }
     const records: StoredRecord[] = this.host.store
       .records()
-      .filter(({ room }) => room === work.WORK_ROOM)
+      .filter(({ actor }) => actor === work.RUN_ACTOR)
       .map(({ table, key, version, value }) => ({
         table,
         key,
@@ -882,14 +884,14 @@ export class WorkWorld implements Scenario {
       audit: refuse,
       bury: refuse,
     });
-    const [was, is] = [live, fresh].map((room) => room.query({ kind: 'view' }));
+    const [was, is] = [live, fresh].map((actor) => actor.query({ kind: 'view' }));
     if (isDeepStrictEqual(was, is)) return;
     const differs = was!.tasks
       .filter((held, i) => !isDeepStrictEqual(held, is!.tasks[i]))
       .map(({ spec }) => spec.id);
     this.#violation(
       'load-equals',
-      `records do not give what the room holds: run, probes or tasks ${differs.join(', ')}`,
+      `records do not give what the actor holds: run, probes or tasks ${differs.join(', ')}`,
     );
   }
 
@@ -977,7 +979,7 @@ export class WorkWorld implements Scenario {
     if (running > agentsMax) {
       this.#violation('concurrency', `${running} agents run, the limit is ${agentsMax}`);
     }
-    // What the person allowed, not what the room made of it.
+    // What the person allowed, not what the actor made of it.
     const costMax = this.plan.limits.costMax === null ? null : this.#allowed.costMax;
     // Agents in flight may cost more than they declared, so the last one may begin with less left
     // than its price: not with nothing. What one batch decides before it hears of a cost is in

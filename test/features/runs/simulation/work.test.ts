@@ -1,5 +1,5 @@
 /**
- * A whole run of the room `work` on a simulated host: seeds decide tasks, agents, limits, a
+ * A whole run of the actor `work` on a simulated host: seeds decide tasks, agents, limits, a
  * person's actions and every fault. The gate runs a few of them, `npm run test:chaos` and
  * SKEIN_SEEDS=1000 more; `node test/features/runs/simulation/seed.ts <seed>` prints one with its
  * trace.

@@ -1,5 +1,5 @@
 /**
- * Bugs put on purpose into hosts, rooms, disks or the world of the small fleet, each with the
+ * Bugs put on purpose into hosts, actors, disks or the world of the small fleet, each with the
  * checker that has to notice.
  */
 import type {
@@ -36,16 +36,16 @@ export interface PlantedBug {
 type Handle = (input: ActorInput, context: Context, out: Effects) => void;
 
 export function changed(
-  room: Actor,
+  actor: Actor,
   parts: { load?: Actor['load']; handle?(next: Handle): Handle },
 ): Actor {
-  const next: Handle = (input, context, out) => room.handle(input, context, out);
+  const next: Handle = (input, context, out) => actor.handle(input, context, out);
   return {
-    name: room.name,
-    recordVersion: room.recordVersion,
-    contracts: room.contracts,
-    query: (question) => room.query(question),
-    load: parts.load ?? ((records, now, out) => room.load(records, now, out)),
+    name: actor.name,
+    recordVersion: actor.recordVersion,
+    contracts: actor.contracts,
+    query: (question) => actor.query(question),
+    load: parts.load ?? ((records, now, out) => actor.load(records, now, out)),
     handle: parts.handle?.(next) ?? next,
   };
 }
@@ -104,8 +104,8 @@ function takesLateResults(ports: SimPorts): SimPorts {
 function oldTimers(): referenceFleet.FleetBugInjection {
   const armed = new Map<string, Map<string, Millis>>();
   return {
-    around: (room, host) => {
-      const name = `${host}/${room.name}`;
+    around: (actor, host) => {
+      const name = `${host}/${actor.name}`;
       const before = new Map(armed.get(name));
       const present = new Map<string, Millis>();
       armed.set(name, present);
@@ -117,9 +117,9 @@ function oldTimers(): referenceFleet.FleetBugInjection {
           out.timer(key, at);
         },
       });
-      return changed(room, {
+      return changed(actor, {
         load: (records, now, out) => {
-          room.load(records, now, noting(out));
+          actor.load(records, now, noting(out));
           for (const [key, at] of before) if (!present.has(key)) out.timer(key, Math.max(at, now));
         },
         handle: (next) => (input, context, out) => {
@@ -176,8 +176,8 @@ class WallClockBoard implements Actor {
 }
 
 /** Every entry is the next one. */
-function takesAnyEntry(room: referenceFleet.Counters): Actor {
-  return changed(room, {
+function takesAnyEntry(actor: referenceFleet.Counters): Actor {
+  return changed(actor, {
     handle: (next) => (input, context, out) => {
       if (input.kind !== 'message' || input.envelope.type !== referenceFleet.Step.type) {
         return next(input, context, out);
@@ -185,7 +185,7 @@ function takesAnyEntry(room: referenceFleet.Counters): Actor {
       const { from } = input.envelope.data as referenceFleet.Progress;
       const data: referenceFleet.Progress = {
         from,
-        number: (room.query().taken.get(from) ?? 0) + 1,
+        number: (actor.query().taken.get(from) ?? 0) + 1,
       };
       next({ kind: 'message', envelope: { ...input.envelope, data } }, context, out);
     },
@@ -322,7 +322,7 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'the last write wins by wall clock',
     near: 54,
     plant: () => ({
-      room: (room) => (room instanceof referenceFleet.Board ? new WallClockBoard(room) : room),
+      actor: (actor) => (actor instanceof referenceFleet.Board ? new WallClockBoard(actor) : actor),
     }),
     caughtBy: 'converged',
   },
@@ -384,7 +384,7 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'a stream is processed in arrival order',
     near: 0,
     plant: () => ({
-      room: (room) => (room instanceof referenceFleet.Counters ? takesAnyEntry(room) : room),
+      actor: (actor) => (actor instanceof referenceFleet.Counters ? takesAnyEntry(actor) : actor),
     }),
     caughtBy: 'order',
   },
@@ -392,12 +392,12 @@ export const PLANTED: readonly PlantedBug[] = [
     bug: 'an expired lease is not reclaimed',
     near: 0,
     plant: () => ({
-      room: (room) =>
-        changed(room, {
+      actor: (actor) =>
+        changed(actor, {
           handle: (next) => (input, context, out) => {
             next(input, context, {
               ...out,
-              timer: (key, at) => out.timer(key, room.name === 'desk' ? null : at),
+              timer: (key, at) => out.timer(key, actor.name === 'desk' ? null : at),
             });
           },
         }),

@@ -52,8 +52,8 @@ describe('the simulated reference fleet', () => {
 
   it('reveals a nondeterministic host through its hash and names the host in its trace', () => {
     let calls = 0;
-    const drifting = (room: Actor): Actor =>
-      changed(room, {
+    const drifting = (actor: Actor): Actor =>
+      changed(actor, {
         handle: (next) => (input, context, out) => {
           if (input.kind !== 'message' || input.envelope.type !== referenceFleet.SetCell.type) {
             return next(input, context, out);
@@ -64,7 +64,7 @@ describe('the simulated reference fleet', () => {
       });
     const drawn = referenceFleet.drawFleet({ seed: '1', storm: 4000, codec: false });
     const runs = [1, 2].map(() =>
-      referenceFleet.runFleet(drawn, { room: drifting }, { trace: true }),
+      referenceFleet.runFleet(drawn, { actor: drifting }, { trace: true }),
     );
     expect(runs[0]!.hash).not.toBe(runs[1]!.hash);
     const [one, other] = runs.map(({ trace }) => trace);

@@ -121,8 +121,8 @@ export function withBlobCache(
  * `HOST_ACTOR`, which are the activities to start and the messages to deliver.
  */
 function blobsIn(writes: readonly RecordWrite[]): BlobRef[] {
-  return writes.flatMap(({ room, value }) =>
-    room === HOST_ACTOR && value?.includes(BLOB_FIELD) === true
+  return writes.flatMap(({ actor, value }) =>
+    actor === HOST_ACTOR && value?.includes(BLOB_FIELD) === true
       ? [...value.matchAll(REFERENCE)].map(([, bytes, sha256]) => ({
           sha256: sha256!,
           bytes: Number(bytes),

@@ -101,7 +101,7 @@ export async function queryHostRecords(
   { database, id }: StoredPartition,
   query: RecordQuery,
 ): Promise<Json[]> {
-  const records = await readRecords(database, id, { room: HOST_ACTOR, ...query });
+  const records = await readRecords(database, id, { actor: HOST_ACTOR, ...query });
   const cipher = await link.cipher();
   return records.map(({ value }) => JSON.parse(cipher?.decrypt(value) ?? value) as Json);
 }

@@ -31,8 +31,8 @@ export async function appendToLedger(
 }
 
 /** The actor and the command that a partition needs in order to serve `appendToLedger`. */
-export const MESH_LEDGER: Pick<HostInternals, 'rooms' | 'commands'> = {
-  rooms: [() => new EntryActor()],
+export const MESH_LEDGER: Pick<HostInternals, 'actors' | 'commands'> = {
+  actors: [() => new EntryActor()],
   commands: (submit) => ({
     async 'mesh-entry'({ entry, idempotencyKey }) {
       await submit(RecordEntry, { entry }, { priority: 0, idempotencyKey: String(idempotencyKey) });

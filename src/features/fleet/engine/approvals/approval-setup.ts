@@ -205,8 +205,8 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
 
     onCommitted(writes, loaded) {
       if (loaded) waiting.clear();
-      for (const { room, table, key, value } of writes) {
-        if (room !== FLOW_ACTOR) continue;
+      for (const { actor, table, key, value } of writes) {
+        if (actor !== FLOW_ACTOR) continue;
         if (table === APPROVAL_TABLE) {
           track(key, value === null ? null : parseRecordValue(APPROVAL_TABLE, value), loaded);
         } else if (table === BUDGET_TABLE && value !== null) {

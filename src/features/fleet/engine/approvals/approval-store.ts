@@ -390,8 +390,8 @@ async function deliver(
   try {
     await changeStored(store, (records) => {
       const stored = records.find(
-        ({ room, table, key }) =>
-          room === FLOW_ACTOR && table === APPROVAL_TABLE && key === decision.message,
+        ({ actor, table, key }) =>
+          actor === FLOW_ACTOR && table === APPROVAL_TABLE && key === decision.message,
       );
       const record =
         stored === undefined ? undefined : parseRecordValue(APPROVAL_TABLE, stored.value);

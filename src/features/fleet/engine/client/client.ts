@@ -563,8 +563,8 @@ export class FlowClient {
       }
     }
     if (convertsOutputs(writes)) return;
-    for (const { room, table, key, value } of writes) {
-      if (room !== FLOW_ACTOR || value === null) continue;
+    for (const { actor, table, key, value } of writes) {
+      if (actor !== FLOW_ACTOR || value === null) continue;
       if (table === OUTPUT_TABLE) this.#deliver(value);
       else if (table === RESULT_TABLE) this.#results.onWritten(key, value);
     }

@@ -103,7 +103,7 @@ export interface FlowInternals {
 
 export interface FlowDescription {
   readonly plan: FlowPlan;
-  readonly rooms: readonly (() => Actor)[];
+  readonly actors: readonly (() => Actor)[];
   /** The concurrency of each activity. */
   readonly atOnce: Readonly<Record<string, number>>;
   /**
@@ -204,7 +204,7 @@ export function describeFlow(
 
   return {
     plan,
-    rooms: [() => new FlowActor(actorOptions)],
+    actors: [() => new FlowActor(actorOptions)],
     atOnce: Object.fromEntries(plan.agents.map((one) => [`flow.${one.name}`, one.concurrency])),
     connect(port, holds) {
       hasLoaded = false;
@@ -258,7 +258,7 @@ export function describeFlow(
           hasLoaded = true;
           activities.onCommitted(writes, loaded);
           client.onCommitted(writes, loaded);
-          for (const { room: actor, table, value } of writes) {
+          for (const { actor, table, value } of writes) {
             if (actor === FLOW_ACTOR && table === EVENT_TABLE && value !== null) {
               report(JSON.parse(value));
             }

@@ -251,8 +251,8 @@ export class FlowActivities {
     }
 
     this.#letters.onCommitted(writes, loaded);
-    for (const { room, table, key, value } of writes) {
-      if (room !== FLOW_ACTOR) continue;
+    for (const { actor, table, key, value } of writes) {
+      if (actor !== FLOW_ACTOR) continue;
       if (value === null) {
         if (table !== ITEM_TABLE) continue;
         for (const map of [this.#suspendedInMemory, this.#unstored, this.#storeRejections]) {
@@ -289,7 +289,7 @@ export class FlowActivities {
   onRefused(error: Error, input: RefusedInput | null): void {
     this.#isolatesUntil = this.#port.now() + ISOLATING_MS;
     const key =
-      input !== null && 'key' in input && input.room === FLOW_ACTOR ? input.key : undefined;
+      input !== null && 'key' in input && input.actor === FLOW_ACTOR ? input.key : undefined;
     if (key !== undefined) {
       this.#storeRejections.set(key, [...(this.#storeRejections.get(key) ?? []), error.message]);
     }

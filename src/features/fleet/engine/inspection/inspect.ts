@@ -112,7 +112,7 @@ export async function decideEdition(
   try {
     await changeStored(store, (records, now) => {
       const record = records.find(
-        (one) => one.room === FLOW_ACTOR && one.table === RELEASE_TABLE && one.key === agent,
+        (one) => one.actor === FLOW_ACTOR && one.table === RELEASE_TABLE && one.key === agent,
       );
       const release = record === undefined ? null : parseRecordValue(RELEASE_TABLE, record.value);
       if (release?.edition !== edition) return null;

@@ -198,7 +198,7 @@ async function readPayload(
 }
 
 async function readMessage(store: RecordReader, key: string): Promise<Json | undefined> {
-  return (await store.records({ room: FLOW_ACTOR, table: PAYLOAD_TABLE, keys: [key] }))[0]?.value;
+  return (await store.records({ actor: FLOW_ACTOR, table: PAYLOAD_TABLE, keys: [key] }))[0]?.value;
 }
 
 async function readValues(store: RecordReader, table: string, prefix: string): Promise<Json[]> {
@@ -209,7 +209,13 @@ async function readValues(store: RecordReader, table: string, prefix: string): P
 
 async function* scanTable(store: RecordReader, table: string, prefix: string): AsyncGenerator<Row> {
   for (let position = {}; ;) {
-    const page = await store.records({ room: FLOW_ACTOR, table, prefix, limit: PAGE, ...position });
+    const page = await store.records({
+      actor: FLOW_ACTOR,
+      table,
+      prefix,
+      limit: PAGE,
+      ...position,
+    });
     yield* page;
     if (page.length < PAGE) return;
     position = { after: page.at(-1)!.key };

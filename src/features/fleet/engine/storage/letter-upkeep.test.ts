@@ -10,7 +10,7 @@ it('at startup, discards the saved steps of dropped dead letters before it evict
   const sent = [];
   const upkeep = new LetterUpkeep({ read }, async (request) => void sent.push(request));
   const record = (letter) => ({
-    room: 'flow',
+    actor: 'flow',
     table: 'retained',
     key: `job/${letter}`,
     value: JSON.stringify({ letter }),

@@ -37,12 +37,12 @@ export class LetterUpkeep {
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     const letters: string[] = [];
     if (loaded) this.#retained = -HOT_INPUTS_MAX;
-    for (const { room, table, key, value } of writes) {
+    for (const { actor, table, key, value } of writes) {
       if (value === null) {
-        if (table === DEAD_TABLE && room === HOST_ACTOR) {
+        if (table === DEAD_TABLE && actor === HOST_ACTOR) {
           void this.#discard(key.slice(key.indexOf('/') + 1));
         }
-      } else if (table === RETAINED_TABLE && room === FLOW_ACTOR) {
+      } else if (table === RETAINED_TABLE && actor === FLOW_ACTOR) {
         this.#retained += 1;
         const letter = loaded ? parseRecordValue(RETAINED_TABLE, value).letter : undefined;
         if (letter !== undefined) letters.push(letter);

@@ -85,7 +85,7 @@ export function closedStateAccess(
   const read: StateAccess['read'] = (owner) =>
     new Promise((resolve, reject) => {
       const query = {
-        room: FLOW_ACTOR,
+        actor: FLOW_ACTOR,
         table: STATE_TABLE,
         prefix: statePrefix(owner),
         limit: PARTS_MAX,
@@ -104,7 +104,7 @@ export function closedStateAccess(
       const writes: RecordWrite[] = [];
       const put = (table: string, key: string, value: unknown): void => {
         const text = value === null ? null : canonicalJson(value);
-        writes.push({ room: FLOW_ACTOR, table, key, version: FLOW_RECORD_VERSION, value: text });
+        writes.push({ actor: FLOW_ACTOR, table, key, version: FLOW_RECORD_VERSION, value: text });
       };
       new States().change(owner, change, (await read(owner)).length, { put });
       await commit(writes, [entry]);

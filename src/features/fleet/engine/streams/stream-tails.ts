@@ -68,8 +68,8 @@ export class StreamTails {
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
     if (this.#tails.size === 0) return;
     if (loaded) for (const key of this.#tails.keys()) this.#drop(key);
-    for (const { room, table, key, value } of writes) {
-      if (room !== FLOW_ACTOR) continue;
+    for (const { actor, table, key, value } of writes) {
+      if (actor !== FLOW_ACTOR) continue;
       if (table === CHUNK_TABLE && value !== null) this.#append(...parseChunkKey(key), value);
       else if (table === ITEM_TABLE && value === null) this.#drop(key);
     }

@@ -28,8 +28,8 @@ export class Recording {
 
   /** Call for each journaled commit, in order, after looking at its inputs. */
   feed(writes: readonly RecordWrite[]): void {
-    for (const { room, table, key, value } of writes) {
-      if (room !== FLOW_ACTOR) continue;
+    for (const { actor, table, key, value } of writes) {
+      if (actor !== FLOW_ACTOR) continue;
       if (table === STEP_TABLE) {
         applyWrite(this.#logs, ...parseStepKey(key), value);
       } else if (table === STATE_TABLE) {

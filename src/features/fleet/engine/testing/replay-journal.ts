@@ -86,9 +86,9 @@ async function* scan(
     }
     last = { incarnation, sequence, at: inputs.at(-1)?.at ?? last.at };
 
-    for (const { room, input, at } of inputs) {
+    for (const { room: actor, input, at } of inputs) {
       if (at >= to) return;
-      if (at < from || room !== FLOW_ACTOR || input.kind !== 'activity' || !isChosen(input.key)) {
+      if (at < from || actor !== FLOW_ACTOR || input.kind !== 'activity' || !isChosen(input.key)) {
         continue;
       }
       if (input.outcome.status !== 'done' || !isCompletion(input.outcome.value)) continue;
@@ -107,9 +107,9 @@ async function* scan(
         : { agent, payload, idempotencyKey: intent!.idempotencyKey, said: outcome };
     }
 
-    for (const { room, table, key, value } of writes) {
+    for (const { actor, table, key, value } of writes) {
       const item = key.slice(FLOW_ACTOR.length + 1);
-      if (room !== 'host' || table !== 'activity' || !isChosen(item)) continue;
+      if (actor !== 'host' || table !== 'activity' || !isChosen(item)) continue;
       if (value === null) runningActivities.delete(item);
       else runningActivities.set(item, value);
     }

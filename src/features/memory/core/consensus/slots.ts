@@ -228,7 +228,7 @@ export class Slots {
       contract: memoryConsensus.ConsensusEvent,
       data,
       audience: members[to]!.host,
-      subject: memory.MEMORY_ROOM,
+      subject: memory.MEMORY_ACTOR,
     });
   }
 }

@@ -13,7 +13,7 @@ import { type Scope, ScopeLogs } from '../index.ts';
 const NOW = 1_800_000_000_000;
 const crypto = cheapCrypto();
 
-/** A store that takes what a room puts, and how often. */
+/** A store that takes what an actor puts, and how often. */
 function disk() {
   const records = new Map<string, string>();
   const stats = { puts: 0, bytes: 0 };

@@ -506,7 +506,7 @@ export class PeerSync implements MemoryPart {
         contract: memorySync.SessionEvent,
         data: { bytes: base64(bytes) },
         audience: peer,
-        subject: memory.MEMORY_ROOM,
+        subject: memory.MEMORY_ACTOR,
       });
     }
   }

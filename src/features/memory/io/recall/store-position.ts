@@ -8,7 +8,7 @@ import { memory } from '../../../../core/contracts/index.ts';
 import type { RecordWrite, Store, StoredWrite } from '../../../../core/ports/index.ts';
 
 const POSITION = {
-  room: 'memory-index',
+  actor: 'memory-index',
   table: 'position',
   key: memory.ENGRAM_TABLE,
   version: 1,
@@ -27,7 +27,7 @@ export interface Follower {
 
 /** The position among a store's records, or null if it has none yet. */
 export function findPosition(records: readonly StoredWrite[]): string | null {
-  const stored = records.find(({ room }) => room === POSITION.room);
+  const stored = records.find(({ actor }) => actor === POSITION.actor);
   return stored === undefined ? null : String(JSON.parse(stored.value));
 }
 
@@ -48,13 +48,13 @@ export function trackPosition(store: Store, followers: readonly Follower[]): Sto
         for (const each of followers) each.opened(position);
         done(error, {
           ...opened,
-          records: opened.records.filter(({ room }) => room !== POSITION.room),
+          records: opened.records.filter(({ actor }) => actor !== POSITION.actor),
         });
       }, cold);
     },
     commit(commit, done) {
       const writes = commit.writes.filter(
-        ({ room, table }) => room === memory.MEMORY_ROOM && table === memory.ENGRAM_TABLE,
+        ({ actor, table }) => actor === memory.MEMORY_ACTOR && table === memory.ENGRAM_TABLE,
       );
       if (writes.length === 0 && hasPosition) return store.commit(commit, done);
       hasPosition = true;

@@ -50,7 +50,7 @@ function hasSharedScope(home: string): boolean {
   const stored = listMemories(home).find(({ host }) => host === null);
   // An encrypted store must be opened to tell, and opening also reports any error.
   if (stored === undefined || stored.isEncrypted) return true;
-  return readStore(stored.store, [[memory.MEMORY_ROOM, 'scope']]).records.some(
+  return readStore(stored.store, [[memory.MEMORY_ACTOR, 'scope']]).records.some(
     ({ key }) => !/^agent\/(?!coding\/)/.test(key),
   );
 }

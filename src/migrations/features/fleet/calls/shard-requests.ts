@@ -106,7 +106,7 @@ function readRequest(
       throw error;
     }
   };
-  const [state] = read({ room: HOST_ACTOR, table: KEYS_STATE_TABLE, keys: ['state'] });
+  const [state] = read({ actor: HOST_ACTOR, table: KEYS_STATE_TABLE, keys: ['state'] });
   if (state === undefined) return null;
   const keys = new Dedupe({ read: () => {}, secret: () => '', cacheMax: undefined });
   keys.loadState(JSON.parse(state.value) as Json);
@@ -127,7 +127,8 @@ function readRequest(
     );
     if (reply === null) return null;
     const { id, message } = JSON.parse(reply) as { readonly id?: string; readonly message: string };
-    const [record] = id === undefined ? [] : read({ room: SHARD_ACTOR, table: 'need', keys: [id] });
+    const [record] =
+      id === undefined ? [] : read({ actor: SHARD_ACTOR, table: 'need', keys: [id] });
     const request = record && (JSON.parse(record.value) as Request);
     const isReleased =
       request?.end?.status === 'failed' &&

@@ -17,7 +17,7 @@ export function readStoredOffers(
 ): { name: string; offers: string[] } | null {
   try {
     const [record] = existsSync(path)
-      ? queryStore(path, [{ room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] }])[0]!
+      ? queryStore(path, [{ actor: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] }])[0]!
       : [];
     const outline = record && (JSON.parse(record.value) as StoredOutline);
     return outline?.isFleet === true

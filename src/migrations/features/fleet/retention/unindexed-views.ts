@@ -37,6 +37,6 @@ export async function* unindexedViews(store: ErasableStore, owner: string): Asyn
  * A state may list a turn that it has copied from another thread, with which that view has to stay.
  */
 async function* unlessInThread(store: ErasableStore, key: string): AsyncGenerator<string> {
-  const [view] = await store.records({ room: FLOW_ACTOR, table: VIEW_TABLE, keys: [key] });
+  const [view] = await store.records({ actor: FLOW_ACTOR, table: VIEW_TABLE, keys: [key] });
   if (view !== undefined && getField(JSON.parse(view.value), 'thread') === undefined) yield key;
 }

@@ -98,7 +98,7 @@ export async function storeLetter(
 ): Promise<void> {
   const { id, store, record } = request;
   // Another fleet may have dealt with it since it was read.
-  const [current] = queryStore(store.path, [{ room: SHARD_ACTOR, table: 'need', keys: [id] }])[0]!;
+  const [current] = queryStore(store.path, [{ actor: SHARD_ACTOR, table: 'need', keys: [id] }])[0]!;
   if (current === undefined || !equalJson(JSON.parse(current.value) as Json, record)) return;
 
   const source = `host:${store.group}/${store.host}`;

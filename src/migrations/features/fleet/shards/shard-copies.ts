@@ -112,7 +112,7 @@ async function eraseRequests(
 
   // No shard runs again, so unfinished work is deleted too.
   for (const name of [...REQUEST_TABLES, ...HOST_TABLES]) {
-    for (const { room, table, key, value } of await Array.fromAsync(scanRecords(store, name))) {
+    for (const { actor, table, key, value } of await Array.fromAsync(scanRecords(store, name))) {
       if (!isOwn(`${key} ${value}`)) continue;
       removeFiles(value);
       const rest = table === 'need' ? withoutData(JSON.parse(value) as ShardRequest) : null;
@@ -120,7 +120,7 @@ async function eraseRequests(
         kind: 'decision',
         body: { letter: key, done: 'dropped', by: 'an erasure' },
       } as const;
-      await commit([recordWrite(room, table, key, rest)], table === DEAD_TABLE ? [dropped] : []);
+      await commit([recordWrite(actor, table, key, rest)], table === DEAD_TABLE ? [dropped] : []);
     }
   }
 
@@ -176,7 +176,7 @@ async function findRequests(
     )) {
       for (const { content, text } of journalParts(row)) {
         if (content === null || !namesUser(text)) continue;
-        if ('write' in content && content.write.room === SHARD_ACTOR) ids.add(content.write.key);
+        if ('write' in content && content.write.actor === SHARD_ACTOR) ids.add(content.write.key);
         else for (const [, id] of text.matchAll(/"request_id":"([0-9a-f]{32})"/g)) ids.add(id!);
       }
     }
@@ -190,9 +190,9 @@ async function findRequests(
  */
 async function isNeeded(
   store: ErasableStore,
-  { room, table, key, value }: RecordWrite,
+  { actor, table, key, value }: RecordWrite,
 ): Promise<boolean> {
-  return value === null || (await store.records({ room, table, keys: [key] }))[0]?.value === value;
+  return value === null || (await store.records({ actor, table, keys: [key] }))[0]?.value === value;
 }
 
 /**

@@ -125,12 +125,12 @@ export function changeShardStore<T>(
 
 /** A `value` of null deletes the record. */
 export function recordWrite(
-  room: string,
+  actor: string,
   table: string,
   key: string,
   value: object | null,
 ): RecordWrite {
-  return { room, table, key, version: 1, value: value === null ? null : JSON.stringify(value) };
+  return { actor, table, key, version: 1, value: value === null ? null : JSON.stringify(value) };
 }
 
 /**

@@ -287,5 +287,5 @@ class RunRebuilder {
 }
 
 function toStoredWrite(table: string, key: string, record: object): StoredWrite {
-  return { room: work.WORK_ROOM, table, key, version: 1, value: canonicalJson(record) };
+  return { actor: work.RUN_ACTOR, table, key, version: 1, value: canonicalJson(record) };
 }

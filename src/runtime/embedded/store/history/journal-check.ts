@@ -81,7 +81,7 @@ export class JournalCheck {
    * For a check that starts in mid-history: the records that its commits wrote or deleted. Pass
    * only those to `record`.
    */
-  readonly written: Map<string, Pick<StoredWrite, 'room' | 'table' | 'key'>> = new Map();
+  readonly written: Map<string, Pick<StoredWrite, 'actor' | 'table' | 'key'>> = new Map();
   readonly #isContinued: boolean;
   readonly #cipher: StoreCipher | null | undefined;
   readonly #counts = {
@@ -263,7 +263,11 @@ export class JournalCheck {
     if (content === null || !('write' in content)) return;
     const { write } = content;
     if (this.#isContinued) {
-      this.written.set(recordName(write), { room: write.room, table: write.table, key: write.key });
+      this.written.set(recordName(write), {
+        actor: write.actor,
+        table: write.table,
+        key: write.key,
+      });
     }
     if (write.value === null) return void this.#lastWrites.delete(recordName(write));
     this.#lastWrites.set(recordName(write), { salt, leaf, at: content.index, index });
@@ -344,8 +348,8 @@ function parseBody(body: Uint8Array | null): Readonly<Record<string, unknown>> {
   return (body && parseJsonObject(asBuffer(body).toString())) ?? {};
 }
 
-function recordName({ room, table, key }: Pick<StoredWrite, 'room' | 'table' | 'key'>): string {
-  return JSON.stringify(`${room}/${table}/${key}`);
+function recordName({ actor, table, key }: Pick<StoredWrite, 'actor' | 'table' | 'key'>): string {
+  return JSON.stringify(`${actor}/${table}/${key}`);
 }
 
 function commitName({ incarnation, sequence }: Position): string {

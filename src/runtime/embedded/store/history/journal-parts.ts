@@ -11,7 +11,7 @@ import { packWrites, unpackWrites } from '../packing.ts';
 
 const SALT_CHARS = 24;
 /** Takes the place of an erased write, so that the others keep their indexes. */
-const ERASED_WRITE: RecordWrite = { room: '', table: '', key: '', version: 0, value: null };
+const ERASED_WRITE: RecordWrite = { actor: '', table: '', key: '', version: 0, value: null };
 
 /**
  * The content of a part. Some inputs contain a list whose elements concern different messages. Such
@@ -90,7 +90,7 @@ export function partContents(
     for (const element of list?.elements ?? []) contents.push({ element });
   }
   for (const [index, write] of unpackWrites(row.writes, cipher).entries()) {
-    if (write.room !== '') contents.push({ write, index });
+    if (write.actor !== '') contents.push({ write, index });
   }
   return contents;
 }
@@ -181,10 +181,10 @@ export function digestId(host: string, incarnation: number, sequence: number): s
 }
 
 export function writeText(
-  { room, table, key, version, value }: RecordWrite,
+  { actor, table, key, version, value }: RecordWrite,
   index: number,
 ): string {
-  return `{"write":${JSON.stringify([room, table, key, version, index])},"value":${value}}`;
+  return `{"write":${JSON.stringify([actor, table, key, version, index])},"value":${value}}`;
 }
 
 function serializeContent(content: JournalPartContent): string {

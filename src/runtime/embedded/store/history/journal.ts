@@ -23,6 +23,7 @@ import type {
   RecordWrite,
   StoredWrite,
 } from '../../../../core/ports/index.ts';
+import { withActor, withRoom, type WithRoom } from '../../../../core/ports/stored-names.ts';
 import type { HostRow } from '../database.ts';
 import { encryptTextForStore } from '../encryption.ts';
 import { prunedBefore } from './history-blocks.ts';
@@ -50,7 +51,7 @@ interface Opening {
    * incarnation left after the given commit.
    */
   readonly follows?: readonly [incarnation: number, sequence: number];
-  readonly records?: readonly StoredWrite[];
+  readonly records?: readonly WithRoom<StoredWrite>[];
   /** Set if the initial records were too large to copy: the bytes counted before giving up. */
   readonly tooMany?: number;
   /** The last commit whose window inputs were dropped. */
@@ -169,7 +170,9 @@ export function noteOpening(database: DatabaseSync, before: HostRow): void {
 }
 
 function copyRecords(database: DatabaseSync): Opening {
-  const rows = database.prepare('SELECT room, "table", key, version, value FROM record').iterate();
+  const rows = database
+    .prepare('SELECT room AS actor, "table", key, version, value FROM record')
+    .iterate();
   const records: StoredWrite[] = [];
   let bytes = 0;
   for (const record of rows as unknown as Iterable<StoredWrite>) {
@@ -177,7 +180,7 @@ function copyRecords(database: DatabaseSync): Opening {
     if (bytes > RECORDS_BYTES_MAX) return { tooMany: bytes };
     records.push(record);
   }
-  return { records: sorted(records) };
+  return { records: sorted(records).map(withRoom) };
 }
 
 /**
@@ -273,7 +276,8 @@ class IncarnationJournal {
     );
     const { follows, tooMany, droppedTo } = this.#opening;
     const records =
-      this.#opening.records ?? (follows === undefined ? null : recordsLeftBy(previous, follows));
+      this.#opening.records?.map(withActor<StoredWrite>) ??
+      (follows === undefined ? null : recordsLeftBy(previous, follows));
     const gaps: string[] = [];
     if (droppedTo !== undefined) {
       const what = droppedTo === 0 ? 'the initial records' : `inputs up to commit ${droppedTo}`;
@@ -324,8 +328,8 @@ function recordsLeftBy(
   return sorted([...state.values()]);
 }
 
-const recordPath = ({ room, table, key }: RecordWrite): string =>
-  `${room}\u0000${table}\u0000${key}`;
+const recordPath = ({ actor, table, key }: RecordWrite): string =>
+  `${actor}\u0000${table}\u0000${key}`;
 
 function sorted(records: readonly StoredWrite[]): readonly StoredWrite[] {
   return records.toSorted((a, b) => (recordPath(a) < recordPath(b) ? -1 : 1));

@@ -432,7 +432,7 @@ function checkJournal(
     damaged.findings.push({ index: 0, problem: 'record', detail: error.message });
     return damaged;
   }
-  const records = 'SELECT room, "table", key, version, value FROM record';
+  const records = 'SELECT room AS actor, "table", key, version, value FROM record';
   if (tail === null) {
     for (const record of database.prepare(records).iterate()) {
       check.record(record as unknown as StoredWrite);
@@ -441,8 +441,8 @@ function checkJournal(
   const byKey = database.prepare(
     `${records} WHERE realm = ? AND host = ? AND room = ? AND "table" = ? AND key = ?`,
   );
-  for (const { room, table, key } of check.written.values()) {
-    const record = byKey.get(owner.realm, owner.host, room, table, key);
+  for (const { actor, table, key } of check.written.values()) {
+    const record = byKey.get(owner.realm, owner.host, actor, table, key);
     if (record !== undefined) check.record(record as unknown as StoredWrite);
   }
   for (const { index, ...blob } of check.blobs.values()) {

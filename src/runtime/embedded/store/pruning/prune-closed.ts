@@ -49,7 +49,7 @@ export async function withClosedStore<T>(
   // Archive blocks with `kind > 0` contain old journal rows.
   const { row, tables, isJournaled } = withSnapshot(path, (database) => ({
     row: database.prepare('SELECT * FROM host').get() as unknown as HostRow,
-    tables: database.prepare('SELECT DISTINCT room, "table" FROM record').all(),
+    tables: database.prepare('SELECT DISTINCT room AS actor, "table" FROM record').all(),
     isJournaled:
       database
         .prepare(
@@ -66,7 +66,10 @@ export async function withClosedStore<T>(
     witness,
     ...(isJournaled ? { journal: 'contracts' } : { erases: true }),
   });
-  const unloadedTables = tables.map(({ room, table }): TableName => [String(room), String(table)]);
+  const unloadedTables = tables.map(({ actor, table }): TableName => [
+    String(actor),
+    String(table),
+  ]);
   const { incarnation } = await new Promise<Opened>((resolve, reject) =>
     store.open(
       (error, opened) => (opened === null ? reject(error!) : resolve(opened)),

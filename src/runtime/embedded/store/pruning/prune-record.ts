@@ -16,7 +16,7 @@ import { type JournalRow, parseInputs } from '../history/journal-rows.ts';
 export type Range = PruneRecord['pruned'][number];
 
 /** The tables whose records represent unfinished work. */
-export const OPEN_TABLES: readonly (readonly [room: string, table: string])[] = [
+export const OPEN_TABLES: readonly (readonly [actor: string, table: string])[] = [
   ['flow', 'item'],
   ['flow', 'outbound'],
   ['host', 'activity'],

@@ -143,7 +143,7 @@ async function readConflicts(
   context: ApiContext,
   stored: StoredMemory,
 ): Promise<readonly Conflict[]> {
-  const { records } = readStore(stored.store, [[memory.MEMORY_ROOM, 'conflict']]);
+  const { records } = readStore(stored.store, [[memory.MEMORY_ACTOR, 'conflict']]);
   const cache = await context.shared(`conflicts ${stored.ledger}`, () => ({
     version: '',
     conflicts: [] as Conflict[],

@@ -70,5 +70,5 @@ export function asTextPart(part: StatePart | { readonly value: Json }): StatePar
  * commit.
  */
 export function convertsOutputs(writes: readonly RecordWrite[]): boolean {
-  return writes.some(({ room, table }) => table === 'said' && room === FLOW_ACTOR);
+  return writes.some(({ actor, table }) => table === 'said' && actor === FLOW_ACTOR);
 }
