@@ -39,6 +39,7 @@ export function callerLocation(): string | null {
   // Unlike V8's call sites, the text has the source maps of Node or of a test runner applied.
   const { stack } = new Error();
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+
   const caller = parseFrames(stack).find(
     ({ file }) => !file.startsWith('node:') && !isSkeinFile(file),
   );
@@ -52,9 +53,11 @@ export function callerLocation(): string | null {
 export function withLocator<T>(use: (locate: Locate) => T): T {
   const scriptsById = new Map<string, Debugger.ScriptParsedEventDataType>();
   const inspector: { session?: Session } = {};
+
   const findFileLine = (fn: Function, offset: number): FileLine | null => {
     const position = isInspectorAvailable() ? functionPosition(fn) : undefined;
     if (position === undefined) return null;
+
     if (inspector.session === undefined) {
       const session = new (process.getBuiltinModule('node:inspector').Session)();
       inspector.session = session;
@@ -62,37 +65,36 @@ export function withLocator<T>(use: (locate: Locate) => T): T {
       session.on('Debugger.scriptParsed', ({ params }) => scriptsById.set(params.scriptId, params));
       post(session, 'Debugger.enable', {});
     }
+
     const script = scriptsById.get(position.scriptId);
     if (script === undefined || script.url === '') return null;
     const reply: unknown = post(inspector.session, 'Debugger.getScriptSource', {
       scriptId: position.scriptId,
     });
     const { scriptSource } = reply as Debugger.GetScriptSourceReturnType;
+
     // V8's position is that of the parameters, so the function's text starts there or shortly
     // before.
-    const functionStart = scriptSource.lastIndexOf(
-      sourceText(fn),
-      offsetInScript(script, scriptSource, position),
-    );
-    return functionStart < 0
-      ? null
-      : sourceMappedLine(script, scriptSource, functionStart + offset);
+    const parametersStart = offsetInScript(script, scriptSource, position);
+    const functionStart = scriptSource.lastIndexOf(sourceText(fn), parametersStart);
+    if (functionStart < 0) return null;
+    return sourceMappedLine(script, scriptSource, functionStart + offset);
   };
+
   try {
     return use((fn, offset) => {
       const text = sourceText(fn);
       const line = text.slice(0, offset).split('\n').length;
       const found = findFileLine(fn, offset);
-      const isIgnored = hasIgnoreComment(text, line);
-      if (found === null) return { text: `line ${line} of the function`, isIgnored };
+      const hasComment = hasIgnoreComment(text, line);
+      if (found === null) return { text: `line ${line} of the function`, isIgnored: hasComment };
+
       // Compilers remove comments, so look in the file too.
-      return {
-        text: `${found.file}:${found.line}`,
-        isIgnored:
-          isIgnored ||
-          isSkeinFile(found.file) ||
-          hasIgnoreComment(readSource(found.file), found.line),
-      };
+      const isIgnored =
+        hasComment ||
+        isSkeinFile(found.file) ||
+        hasIgnoreComment(readSource(found.file), found.line);
+      return { text: `${found.file}:${found.line}`, isIgnored };
     });
   } finally {
     inspector.session?.disconnect();
@@ -133,6 +135,7 @@ function sourceMappedLine(
   const lines = source.slice(0, offset).split('\n');
   const lineOffset = startLine + lines.length - 1;
   const columnOffset = lines.at(-1)!.length + (lines.length === 1 ? startColumn : 0);
+
   // The debugger reports a path as a URL, but Vitest knows its maps by path.
   const filename = url.includes('?') ? url : toPath(url);
   const stack: unknown = runInThisContext('new Error().stack', {
@@ -144,8 +147,8 @@ function sourceMappedLine(
 }
 
 function parseFrames(stack: unknown): FileLine[] {
-  return [...String(stack).matchAll(STACK_FRAME)].map(([, url, line]) => ({
-    file: toPath(url!),
+  return [...String(stack).matchAll(STACK_FRAME)].map(([, url = '', line]) => ({
+    file: toPath(url),
     line: Number(line),
   }));
 }

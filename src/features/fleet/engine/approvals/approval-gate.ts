@@ -69,9 +69,8 @@ export class PolicyNames {
   sender(source: string, subject = ''): string {
     if (source === this.address) return this.outside;
     if (source === this.#actor && subject !== '') return this.agent(subject);
-    return source.startsWith(`${this.#actor}/`)
-      ? this.agent(source.slice(this.#actor.length + 1))
-      : source;
+    const agentPrefix = `${this.#actor}/`;
+    return source.startsWith(agentPrefix) ? this.agent(source.slice(agentPrefix.length)) : source;
   }
 }
 
@@ -126,11 +125,11 @@ export class FlowGate implements Gate {
       action.kind === 'message' &&
       types.has(action.name) &&
       action.resource.startsWith(names.address);
-    const decision = isStart
-      ? this.#decideStart(action)
-      : isGated
-        ? this.#decideGatedMessage(action)
-        : active.decide(action);
+
+    let decision: Decision;
+    if (isStart) decision = this.#decideStart(action);
+    else if (isGated) decision = this.#decideGatedMessage(action);
+    else decision = active.decide(action);
     return this.#suffix === '' ? decision : { ...decision, policy: decision.policy + this.#suffix };
   }
 
@@ -144,9 +143,9 @@ export class FlowGate implements Gate {
     const resource = receiver === undefined ? names.outside : names.agent(receiver);
     const request = { id: `${agent}/output`, approvals: [], at: Date.now(), retried: false };
     try {
-      return this.#decideDelivery(request, type, names.agent(agent), resource, () => data).some(
-        ({ verdict }) => verdict !== 'allow',
-      );
+      const sender = names.agent(agent);
+      const decisions = this.#decideDelivery(request, type, sender, resource, () => data);
+      return decisions.some(({ verdict }) => verdict !== 'allow');
     } catch {
       return true;
     }
@@ -163,7 +162,8 @@ export class FlowGate implements Gate {
     const isSystem = agent.startsWith(SYSTEM_PREFIX);
     if (isSystem && agent !== OUTPUT_AGENT && agent !== TOOL_AGENT) return active.decide(action);
 
-    const { message, approval } = action.input as StartInput;
+    const input = action.input as StartInput;
+    const { message, approval } = input;
     let loaded: Json | undefined;
     const data = (): Json =>
       (loaded ??= referencedBlob(message.data) === null ? message.data : load(message.data));
@@ -176,75 +176,64 @@ export class FlowGate implements Gate {
       (isRestricted || !isSelective(active) || active.appliesTo(action));
     const start: PolicyAction = {
       ...action,
-      ...(needsPayload
-        ? { input: { ...(action.input as StartInput), message: { ...message, data: data() } } }
-        : {}),
+      input: needsPayload ? { ...input, message: { ...message, data: data() } } : input,
       names: { principal: receiver, resource: receiver },
     };
     const first = active.decide(start);
+    const { id, policy } = first;
 
-    const others = this.#decideDelivery(
-      action,
-      message.type,
-      names.sender(message.source),
-      receiver,
-      data,
-    );
+    const sender = names.sender(message.source);
+    const others = this.#decideDelivery(action, message.type, sender, receiver, data);
     if (isRestricted) others.push(evaluateRestriction(restriction, start));
     const isAskedByPolicy =
       isHeld(message) || [first, ...others].some(({ verdict }) => verdict === 'ask');
+
     // A tool call can ask for approval by itself, with the option `approval` of `ctx.authorize`.
-    const why =
+    const toolReason =
       agent === TOOL_AGENT ? (data() as { readonly approval?: string }).approval : undefined;
-    if (why !== undefined) {
-      others.push({
-        verdict: 'ask',
-        id: first.id,
-        policy: first.policy,
-        reason: 'needs-approval',
-        why,
-      });
+    if (toolReason !== undefined) {
+      others.push({ verdict: 'ask', id, policy, reason: 'needs-approval', why: toolReason });
     }
     let decision = strictest(first, others);
 
     // The end user may answer a request whose reason is just the tool's own, so a policy's must
     // differ from that.
-    if (isAskedByPolicy && decision.verdict === 'ask' && decision.why === why) {
+    if (isAskedByPolicy && decision.verdict === 'ask' && decision.why === toolReason) {
       decision = { ...decision, why: `${decision.why} (required by a policy)` };
     }
 
     // Once approval was requested, or the message was marked as held when it was sent, it needs
     // approval whatever the policy now says.
-    if (decision.verdict === 'deny' || (approval === undefined && !isHeld(message))) {
-      return decision;
-    }
-    const { id, policy } = first;
+    const wasHeld = approval !== undefined || isHeld(message);
+    if (decision.verdict === 'deny' || !wasHeld) return decision;
+
     if (approval?.decision?.decision !== 'approve') {
-      const reason =
-        decision.verdict === 'ask'
-          ? decision.why
-          : `a policy requires approval for ${message.type}`;
-      return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason };
+      let why = `a policy requires approval for ${message.type}`;
+      if (decision.verdict === 'ask') why = decision.why;
+      return { verdict: 'ask', id, policy, reason: 'needs-approval', why };
     }
 
-    // The policy was activated after the user was asked.
-    if (isAskedByPolicy && isEndUser(approval.decision.by)) {
-      return {
-        verdict: 'deny',
-        id,
-        policy,
-        reason: "approval-invalid (a policy requires an operator's approval)",
-      };
-    }
-
-    const isForOtherMessage = approval.decision.hash !== messageHash(names.address, message);
-    const problem = isForOtherMessage
-      ? 'it was signed for another message'
-      : this.#options.findForgery(approval.decision);
+    const problem = this.#findInvalidApproval(approval.decision, message, isAskedByPolicy);
     if (problem !== null) {
       return { verdict: 'deny', id, policy, reason: `approval-invalid (${problem})` };
     }
     return first.verdict === 'trim' ? first : { verdict: 'allow', id, policy, reason: 'approved' };
+  }
+
+  /** Why an approval does not count for this message, or null if it does. */
+  #findInvalidApproval(
+    approval: ApprovalDecision,
+    message: FlowMessage,
+    isAskedByPolicy: boolean,
+  ): string | null {
+    // The policy was activated after the user was asked.
+    if (isAskedByPolicy && isEndUser(approval.by)) {
+      return "a policy requires an operator's approval";
+    }
+    if (approval.hash !== messageHash(this.#options.names.address, message)) {
+      return 'it was signed for another message';
+    }
+    return this.#options.findForgery(approval);
   }
 
   /**
@@ -263,22 +252,22 @@ export class FlowGate implements Gate {
       names: { principal: sender, resource: names.outside },
     };
     const first = active.decide(request);
+
     const data = (): Json => (first.verdict === 'trim' ? (first.input as Json) : input);
-    const decision = strictest(
-      first,
-      outputs.has(action.name)
-        ? this.#decideDelivery(action, action.name, sender, names.outside, data)
-        : [],
-    );
+    const isOutput = outputs.has(action.name);
+    const others = isOutput
+      ? this.#decideDelivery(action, action.name, sender, names.outside, data)
+      : [];
+    const decision = strictest(first, others);
+
     const { id, policy, reason } = decision;
     // A payload in a blob cannot be trimmed, so it is denied.
     if (first.verdict === 'trim' && isInBlob) {
       return { verdict: 'deny', id, policy, reason: first.reason };
     }
     if (decision.verdict !== 'ask') return decision;
-    return first.verdict === 'trim'
-      ? { ...first, id: id + HELD_SUFFIX }
-      : { verdict: 'allow', id: id + HELD_SUFFIX, policy, reason };
+    if (first.verdict === 'trim') return { ...first, id: id + HELD_SUFFIX };
+    return { verdict: 'allow', id: id + HELD_SUFFIX, policy, reason };
   }
 
   /**
@@ -305,19 +294,21 @@ export class FlowGate implements Gate {
       retried,
       granted: true,
     });
+
     const decisions: Decision[] = [];
     if (isSelective(active) && active.appliesTo(scope)) decisions.push(active.decide(request()));
     if (restriction?.appliesTo(scope) === true) {
       decisions.push(evaluateRestriction(restriction, request()));
     }
-    // A delivery cannot be trimmed, so `trim` becomes `deny`. Only a gated message can be trimmed,
-    // and that happens when it is sent.
-    return decisions.map((one) =>
-      one.verdict === 'trim'
-        ? { verdict: 'deny', id: one.id, policy: one.policy, reason: one.reason }
-        : one,
-    );
+    return decisions.map(denyIfTrimmed);
   }
+}
+
+/** A delivery cannot be trimmed. Only a gated message can, and that happens when it is sent. */
+function denyIfTrimmed(decision: Decision): Decision {
+  if (decision.verdict !== 'trim') return decision;
+  const { id, policy, reason } = decision;
+  return { verdict: 'deny', id, policy, reason };
 }
 
 /** Whether the gate can tell in advance if any of its rules applies to a request. */
@@ -347,6 +338,9 @@ function strictest(first: Decision, others: readonly Decision[]): Decision {
   if (chosen.verdict !== 'ask') {
     return chosen === first ? first : { ...chosen, policy: first.policy };
   }
-  const reasons = [first, ...others].flatMap((one) => (one.verdict === 'ask' ? [one.why] : []));
+
+  const reasons = [first, ...others]
+    .filter((decision) => decision.verdict === 'ask')
+    .map(({ why }) => why);
   return { ...chosen, policy: first.policy, why: [...new Set(reasons)].join('; ') };
 }

@@ -107,34 +107,34 @@ export class ClientSender {
     sender: () => string | undefined,
     { person }: OnBehalf,
   ): Promise<boolean> {
-    const what = `the signal ${name}`;
-    const commonKey = key === undefined ? key : boundedKey(`${id}/${key}`);
+    const description = `the signal ${name}`;
+    const commonKey = key === undefined ? undefined : boundedKey(`${id}/${key}`);
     const user = key === undefined ? undefined : sender();
     const prepare = async (): Promise<[Json, string | undefined]> => {
-      const payload = staysInline(value)
-        ? value
-        : await storePayload(this.userBlobs.storeFor(sender()), value, what);
-      return [
-        payload,
-        user === undefined
-          ? commonKey
-          : await this.#addresses.signalKey(id, commonKey!, user, name, payload),
-      ];
+      let payload = value;
+      if (!staysInline(value)) {
+        payload = await storePayload(this.userBlobs.storeFor(sender()), value, description);
+      }
+      if (commonKey === undefined || user === undefined) return [payload, commonKey];
+      return [payload, await this.#addresses.signalKey(id, commonKey, user, name, payload)];
     };
+
     const canSendAtOnce = staysInline(value) && this.#sends.isIdle && user === undefined;
-    const [stored, idempotencyKey] = canSendAtOnce
-      ? [value, commonKey]
-      : await this.#sends.add(prepare);
+    let stored = value;
+    let idempotencyKey = commonKey;
+    if (!canSendAtOnce) [stored, idempotencyKey] = await this.#sends.add(prepare);
+
     const sendOptions = { ...controlOptions(idempotencyKey), session: personSession(person) };
     const receipt = (await this.#port.say(
       contracts.SignalIntent,
       { id, name, data: stored },
       sendOptions,
     )) as string;
+
     if (isReceiptForOther(receipt, name, stored)) {
       throw new SkeinError(
         'idempotency-conflict',
-        `${what} for ${id} was not sent: a different signal has its idempotency key`,
+        `${description} for ${id} was not sent: a different signal has its idempotency key`,
       );
     }
     const outcome = receiptAnswer(receipt);
@@ -153,37 +153,32 @@ export class ClientSender {
   submit(contract: Contract, input: Input, causation: Id | null): Promise<Receipt> {
     return traceSend(this.#port.traceSource, input, async (trace) => {
       const { id, idempotencyKey, options } = input;
-      const commit = (choice: ChooseAddress | Promise<ChooseAddress>): Promise<Receipt> =>
+      const commit = (choice: ChooseAddress | Promise<ChooseAddress>): Promise<Receipt> => {
         // A sink keeps its copies of outputs out of an erasure by itself, and they never wait.
-        this.waitingSends.track(
-          contract.wrapsOutput === true ? undefined : userOfInput(contract, input),
-          (send) => this.#commit(contract, input, choice, causation, packTrace(trace), send),
+        const owner = contract.wrapsOutput === true ? undefined : userOfInput(contract, input);
+        return this.waitingSends.track(owner, (send) =>
+          this.#commit(contract, input, choice, causation, packTrace(trace), send),
         );
+      };
+
       // An input without a key needs no namespace, and neither does a request of a gather, whose id
       // Skein has chosen.
-      const user =
-        idempotencyKey === id || (input.to ?? options?.to) !== undefined
-          ? undefined
-          : userOfInput(contract, input);
-      if (
-        user !== undefined &&
-        options?.name !== undefined &&
-        !this.#hasUsers &&
-        input.isIdCommon !== true
-      ) {
+      const needsNamespace = idempotencyKey !== id && (input.to ?? options?.to) === undefined;
+      const user = needsNamespace ? userOfInput(contract, input) : undefined;
+      const hasChosenId = options?.name !== undefined;
+      const isUsersOwnId = user !== undefined && hasChosenId && input.isIdCommon !== true;
+      if (isUsersOwnId && !this.#hasUsers) {
         throw new InvalidOptionError(
           `send: a user can choose ids only if a contract names a user: give ${input.type} the option "user"`,
         );
       }
       if (user !== undefined) return commit(this.#addresses.lookUp(contract, input, user));
+
       const common = { id, idempotencyKey: scopeKey(idempotencyKey, undefined) };
+      if (!hasChosenId) return commit(() => ({ ...common, parts: null }));
       // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as
       // its message is stored. So look for an existing message with that id.
-      return commit(
-        options?.name === undefined
-          ? () => ({ ...common, parts: null })
-          : readParts(this.#port, id).then((parts) => () => ({ ...common, parts })),
-      );
+      return commit(readParts(this.#port, id).then((parts) => () => ({ ...common, parts })));
     });
   }
 
@@ -204,20 +199,15 @@ export class ClientSender {
 
     const { type, value, to } = input;
     const options = this.#optionsWithWorkId(contract, input);
-    // The envelope's `subject` carries the send options or, without options, the addressed agent.
-    const subject =
-      options === undefined
-        ? to === undefined
-          ? ''
-          : ADDRESSED_PREFIX + to
-        : encodeInputOptions(options);
+    const subject = envelopeSubject(options, to);
 
     const canSendAtOnce =
       staysInline(value, contract) && this.#sends.isIdle && !(choice instanceof Promise);
-    const store = (): Promise<Json> =>
-      send.withdrawal === null
-        ? storePayload(this.userBlobs.storeFor(userOfInput(contract, input)), value, type, contract)
-        : Promise.reject(send.withdrawal);
+    const store = (): Promise<Json> => {
+      if (send.withdrawal !== null) return Promise.reject(send.withdrawal);
+      const blobs = this.userBlobs.storeFor(userOfInput(contract, input));
+      return storePayload(blobs, value, type, contract);
+    };
     const prepare = (): Promise<[Json, ChooseAddress]> => Promise.all([store(), choice]);
     const [stored, choose] = canSendAtOnce ? [value, choice] : await this.#sends.add(prepare);
 
@@ -239,12 +229,14 @@ export class ClientSender {
     const say = (): Promise<unknown> => {
       if (send.withdrawal !== null) return Promise.reject(send.withdrawal);
       send.hasEntered = true;
+      if (contract.durability === 'durable') {
+        return this.#noteUse(options?.name, this.#port.say(contract, stored, sendOptions));
+      }
       // A message whose own contract is not durable is wrapped in `TakeAnyIntent`, which is.
+      const wrapped = { type, data: stored };
       return this.#noteUse(
         options?.name,
-        contract.durability === 'durable'
-          ? this.#port.say(contract, stored, sendOptions)
-          : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, sendOptions),
+        this.#port.say(contracts.TakeAnyIntent, wrapped, sendOptions),
       );
     };
 
@@ -252,15 +244,15 @@ export class ClientSender {
     // Store it again.
     const enter = (hasWaited: boolean): Promise<unknown> => {
       const mayLackBlob = hasWaited && referencedBlob(stored) !== null;
-      return mayLackBlob || !this.#admitted.isIdle
-        ? this.#admitted.add<unknown>(mayLackBlob ? store : noop).then(say)
-        : say();
+      if (!mayLackBlob && this.#admitted.isIdle) return say();
+      return this.#admitted.add<unknown>(mayLackBlob ? store : noop).then(say);
     };
 
     const answer = await (contract.wrapsOutput === true ? say() : this.#admission.admit(enter));
     const refused = (answer as { readonly refused?: string } | null)?.refused;
     if (refused !== undefined) throw new InvalidDataError(refused);
     if (typeof answer !== 'string') return { id };
+
     const firstId = receiptAnswer(answer) as Id;
     // A new message cannot conflict. With a chosen id, a duplicate has the same id as the first
     // message, so the checksum decides.
@@ -280,7 +272,9 @@ export class ClientSender {
     const isFailed =
       hasFailed(await readParts(this.#port, id)) &&
       (cluster === undefined || hasFailed(await cluster.parts(id)));
-    return { id, ...(isConflict && { conflict: true }), ...(isFailed && { state: 'failed' }) };
+
+    const receipt: Receipt = isConflict ? { id, conflict: true } : { id };
+    return isFailed ? { ...receipt, state: 'failed' } : receipt;
   }
 
   #optionsWithWorkId(contract: Contract, input: Input): Input['options'] {
@@ -288,14 +282,15 @@ export class ClientSender {
     const { to, options } = input;
     const workId = inputWorkId(name, contract, input, userOfInput(contract, input));
     if (workId === undefined) return options;
-    return checkOptionsSize('send', { ...(to !== undefined && { to }), ...options, workId });
+    const addressed = to === undefined ? options : { to, ...options };
+    return checkOptionsSize('send', { ...addressed, workId });
   }
 
   #noteUse<T>(name: string | undefined, use: Promise<T>): Promise<T> {
     if (name === undefined || !this.#hasUsers || this.#place.cluster !== undefined) return use;
-    const ended: Promise<unknown> = Promise.allSettled([this.#lastUse.get(name), use]).then(
-      () => this.#lastUse.get(name) === ended && this.#lastUse.delete(name),
-    );
+    const ended: Promise<void> = Promise.allSettled([this.#lastUse.get(name), use]).then(() => {
+      if (this.#lastUse.get(name) === ended) this.#lastUse.delete(name);
+    });
     this.#lastUse.set(name, ended);
     return use;
   }
@@ -325,6 +320,12 @@ export function controlOptions(
   key: string | undefined,
 ): typeof CONTROL & { readonly idempotencyKey?: string } {
   return key === undefined ? CONTROL : { ...CONTROL, idempotencyKey: key };
+}
+
+/** The envelope's `subject` carries the send options or, without options, the addressed agent. */
+function envelopeSubject(options: Input['options'], to: string | undefined): string {
+  if (options !== undefined) return encodeInputOptions(options);
+  return to === undefined ? '' : ADDRESSED_PREFIX + to;
 }
 
 function noop(): void {}

@@ -213,25 +213,25 @@ export function acceptSendOptions(
   given: string | SendOptions | undefined,
   isTraced = true,
 ): AcceptedSendOptions {
-  const isObject = typeof given === 'object' && given !== null;
-  if (isObject) checkOptions<SendOptions>('send', given, RULES);
-  else checkArgument('send', 'key', given, is.optional(is.string));
-  if (isObject && 'user' in given) checkArgument('send', 'user', given.user, is.text);
-  const { id, key, traceparent, tracestate, isUserFixed }: SendOptions = isObject
-    ? given
-    : { key: given };
+  if (typeof given !== 'object' || given === null) {
+    checkArgument('send', 'key', given, is.optional(is.string));
+    const trace = isTraced ? activeTrace() : NO_TRACE;
+    return { key: given, trace, isUserFixed: undefined, options: undefined };
+  }
+
+  checkOptions<SendOptions>('send', given, RULES);
+  if ('user' in given) checkArgument('send', 'user', given.user, is.text);
+  const { id, key, traceparent, tracestate, isUserFixed } = given;
   if (id !== undefined && key !== undefined) {
     throw new InvalidOptionError(
       'send: pass either "id" or "key": an id is an idempotency key too',
     );
   }
-  const trace =
-    traceparent !== undefined
-      ? parseTrace(traceparent, tracestate)
-      : isTraced
-        ? activeTrace()
-        : NO_TRACE;
-  return { key, trace, isUserFixed, options: isObject ? inputOptions('send', given) : undefined };
+
+  let trace = NO_TRACE;
+  if (traceparent !== undefined) trace = parseTrace(traceparent, tracestate);
+  else if (isTraced) trace = activeTrace();
+  return { key, trace, isUserFixed, options: inputOptions('send', given) };
 }
 
 /** A number in place of the options is ignored, because `forEach` passes the array index. */
@@ -265,8 +265,8 @@ export function toSendOptions({ name, ...others }: InputOptions = {}): SendOptio
  */
 export function deriveMessageId(name: string, partition = 0, user?: string): Id {
   const scope = user === undefined ? '' : `user ${userHash(user)} `;
-  return (sha256Hex(`${scope}message ${name}`).slice(0, 30) +
-    partition.toString(16).padStart(2, '0')) as Id;
+  const stem = sha256Hex(`${scope}message ${name}`).slice(0, 30);
+  return (stem + partition.toString(16).padStart(2, '0')) as Id;
 }
 
 function inputOptions(owner: string, given: SendOptions): InputOptions | undefined {
@@ -274,20 +274,23 @@ function inputOptions(owner: string, given: SendOptions): InputOptions | undefin
   if (delayMs !== undefined && at !== undefined) {
     throw new InvalidOptionError(`${owner}: pass either "delayMs" or "at"`);
   }
-  const fields = Object.entries({
+
+  const converted = {
     name: id,
     ...pickMetadata(given),
     attributes: attributes && changeAttributes(owner, {}, attributes),
     delayMs: delayMs && Math.ceil(delayMs),
-    at: at === undefined ? at : Math.ceil(Number(at)),
+    at: at === undefined ? undefined : Math.ceil(Number(at)),
     priority: priority === 0 ? undefined : priority,
-    ttl: ttl === undefined ? ttl : ttlMs(ttl),
+    ttl: ttl === undefined ? undefined : ttlMs(ttl),
     expiresAt,
     user,
     origin,
     caller,
   } satisfies Record<Exclude<keyof DeliveryOptions, keyof MessageMetadata>, unknown> &
-    Record<string, unknown>).filter(([, value]) => value !== undefined);
+    Record<string, unknown>;
+
+  const fields = Object.entries(converted).filter(([, value]) => value !== undefined);
   if (fields.length === 0) return undefined;
   return checkOptionsSize(owner, Object.fromEntries(fields));
 }
@@ -309,12 +312,8 @@ export function refuseConflict<R extends { readonly id: string; readonly conflic
   receipt: R,
   options: string | SendOptions | undefined,
 ): R {
-  if (
-    receipt.conflict !== true ||
-    (typeof options === 'object' && options.onConflict === 'first')
-  ) {
-    return receipt;
-  }
+  if (receipt.conflict !== true) return receipt;
+  if (typeof options === 'object' && options.onConflict === 'first') return receipt;
   throw new SkeinError(
     'idempotency-conflict',
     `a ${type} was not sent: message ${receipt.id} has its id or idempotency key, but different data`,

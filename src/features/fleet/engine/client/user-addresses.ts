@@ -72,14 +72,15 @@ export class UserAddresses {
     const port = this.#port;
     const name = input.options?.name;
     const common = { id: input.id, idempotencyKey: scopeKey(input.idempotencyKey, undefined) };
-    const derived =
-      name === undefined || input.isIdCommon === true
-        ? input.id
-        : deriveMessageId(name, Number.parseInt(input.id.slice(-2), 16), user);
-    const id =
-      name === undefined || this.#findParts === null
-        ? derived
-        : await this.#avoidTurns(contract, derived, user);
+
+    let { id } = input;
+    if (name !== undefined && input.isIdCommon !== true) {
+      const partition = Number.parseInt(input.id.slice(-2), 16);
+      id = deriveMessageId(name, partition, user);
+    }
+    if (name !== undefined && this.#findParts !== null) {
+      id = await this.#avoidTurns(contract, id, user, this.#findParts);
+    }
     const scoped = { id, idempotencyKey: scopeKey(input.idempotencyKey, user) };
 
     const [commonReceipt, commonParts, scopedParts] = await Promise.all([
@@ -106,23 +107,25 @@ export class UserAddresses {
         !hasExpired(commonParts) &&
         (ownsId || commonParts.some(({ checksum }) => isRepeat(`${common.id} ${checksum}`)));
 
-      return {
-        idempotencyKey: (keepsKey ? common : scoped).idempotencyKey,
-        ...(keepsId
-          ? { id: common.id, parts: commonParts }
-          : { id: scoped.id, parts: scopedParts }),
-      };
+      const { idempotencyKey } = keepsKey ? common : scoped;
+      if (keepsId) return { idempotencyKey, id: common.id, parts: commonParts };
+      return { idempotencyKey, id: scoped.id, parts: scopedParts };
     };
   }
 
   /** The id of the message that holds a chosen id, or else one that no stored turn has. */
-  async #avoidTurns(contract: Contract, derived: Id, user: string): Promise<Id> {
+  async #avoidTurns(
+    contract: Contract,
+    derived: Id,
+    user: string,
+    findParts: MessageAccess['parts'],
+  ): Promise<Id> {
     const latest = await latestId(this.#port, derived, user);
     if (latest === undefined) return derived;
     const parts = await readParts(this.#port, latest);
     if (parts.length > 0 && !hasExpired(parts)) return latest;
     const mayBeTurn =
-      threadMode(contract) !== undefined || hasExpired(await this.#findParts!(latest, user));
+      threadMode(contract) !== undefined || hasExpired(await findParts(latest, user));
     return mayBeTurn ? nextId(derived, latest) : latest;
   }
 
@@ -139,6 +142,7 @@ export class UserAddresses {
       idempotencyKey,
     } as Envelope;
     const key = messageIdentityKey({ idempotencyField: null }, envelope);
+
     const [answer, open] = await Promise.all([
       askHostActor(this.#port, { kind: 'reply', key }),
       askFlow(this.#port, { ask: 'receipt', key }),

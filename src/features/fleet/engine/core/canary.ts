@@ -77,9 +77,9 @@ export function decideRelease(
   why: string,
   now: Millis,
 ): Release | null {
-  return release.state === state
-    ? null
-    : { ...release, state, share: state === 'promoted' ? 100 : 0, why, since: now };
+  if (release.state === state) return null;
+  const share = state === 'promoted' ? 100 : 0;
+  return { ...release, state, share, why, since: now };
 }
 
 const EMPTY_TALLY: Tally = { tried: 0, failed: 0, ended: 0, given_up: 0, late: 0 };
@@ -111,21 +111,11 @@ export class Canary {
     this.#isPartial = isPartial;
     this.#plan = plan;
     this.#slo = slo;
-    const { edition, share } = plan;
-    const isSame =
-      stored?.edition === edition && (stored.state !== 'trying' || stored.asked === share);
-    this.#release = isSame
-      ? stored
-      : {
-          edition,
-          state: 'trying',
-          share,
-          asked: share,
-          since: now,
-          now: EMPTY_TALLY,
-          next: EMPTY_TALLY,
-          why: 'new',
-        };
+
+    const { edition: version, share } = plan;
+    const isSameRelease =
+      stored?.edition === version && (stored.state !== 'trying' || stored.asked === share);
+    this.#release = isSameRelease ? stored : newRelease(plan, now);
   }
 
   get release(): Release {
@@ -142,8 +132,8 @@ export class Canary {
    * stable version.
    */
   versionForKey(key: string): string | null {
-    const { edition, share } = this.#release;
-    return percentileBucket(`${edition} ${key}`) < share ? edition : null;
+    const { edition: version, share } = this.#release;
+    return percentileBucket(`${version} ${key}`) < share ? version : null;
   }
 
   /**
@@ -156,9 +146,9 @@ export class Canary {
     now: Millis,
   ): Release | null {
     const release = this.#release;
-    if (release.state !== 'trying' || (version !== null && version !== release.edition)) {
-      return null;
-    }
+    const isEarlierCanary = version !== null && version !== release.edition;
+    if (release.state !== 'trying' || isEarlierCanary) return null;
+
     const side = version === null ? 'now' : 'next';
     const previous = release[side];
     const failed = Number(ms === null);
@@ -171,6 +161,7 @@ export class Canary {
       late: previous.late + late,
     };
     this.#release = { ...release, [side]: tally };
+
     const isFault = side === 'next' && failed + late > 0;
     return isFault || tally.tried % JUDGE_EVERY === 0 ? this.#judge(now) : null;
   }
@@ -187,20 +178,20 @@ export class Canary {
 
   #judge(now: Millis): Release | null {
     const { share } = this.#release;
-    const nextShare = share < HALF ? HALF : 100;
     const compared = comparisons(this.#release);
-    const verdicts = compared.map(([, one]) =>
-      judgeCanary(one, nextShare, { odds: ODDS, costMax: this.#plan.costMax }),
+    const verdicts = compared.map(([, comparison]) =>
+      judgeCanary(comparison, nextShare(share), { odds: ODDS, costMax: this.#plan.costMax }),
     );
+
     const worse = compared[verdicts.indexOf('worse')];
     if (worse !== undefined) {
       const [what, { now: before, next }] = worse;
       const text = `${what}: ${next.bad} of ${next.of}, against ${before.bad} of ${before.of} for the stable version`;
       return this.decide('rolled-back', text, now);
     }
-    return this.#isPartial || verdicts.includes('open')
-      ? null
-      : this.advance(share, `no worse at ${share} %`, now);
+
+    if (this.#isPartial || verdicts.includes('open')) return null;
+    return this.advance(share, `no worse at ${share} %`, now);
   }
 
   /**
@@ -218,6 +209,23 @@ export class Canary {
   }
 }
 
+function newRelease({ edition: version, share }: CanaryPlan, now: Millis): Release {
+  return {
+    edition: version,
+    state: 'trying',
+    share,
+    asked: share,
+    since: now,
+    now: EMPTY_TALLY,
+    next: EMPTY_TALLY,
+    why: 'new',
+  };
+}
+
+function nextShare(share: number): number {
+  return share < HALF ? HALF : 100;
+}
+
 const BY_PARTITIONS = 'the other partitions';
 
 /**
@@ -233,20 +241,16 @@ export function fleetVerdict(
   releases: readonly (Release | null)[],
 ): { to: ReleaseDecision; by: string } | null {
   const first = releases[0];
-  const known = releases.filter((one) => one !== null);
   const by = /^decided by (.*)$/s.exec(first?.why ?? '')?.[1] ?? BY_PARTITIONS;
-  if (by !== BY_PARTITIONS) return { to: first!.state as ReleaseDecision, by };
+  if (first != null && by !== BY_PARTITIONS) return { to: first.state as ReleaseDecision, by };
+
+  const known = releases.filter((release) => release !== null);
+  if (known.some(({ state }) => state === 'rolled-back')) return { to: 'rolled-back', by };
+
   const trying = known.filter(({ state }) => state === 'trying');
-  const isWorse = (share: number): boolean =>
-    judgeSum(
-      trying.filter((one) => one.share === share),
-      costMax,
-    ).includes('worse');
-  if (
-    known.some(({ state }) => state === 'rolled-back') ||
-    [...new Set(trying.map(({ share }) => share))].some(isWorse)
-  ) {
-    return { to: 'rolled-back', by };
+  for (const share of new Set(trying.map((release) => release.share))) {
+    const atShare = trying.filter((release) => release.share === share);
+    if (judgeSum(atShare, share, costMax).includes('worse')) return { to: 'rolled-back', by };
   }
   return null;
 }
@@ -259,37 +263,37 @@ export function fleetStep(
   { costMax }: CanaryPlan,
   releases: readonly (Release | null)[],
 ): { share: number; why: string } | null {
-  const known = releases.filter((one) => one !== null);
+  const known = releases.filter((release) => release !== null);
   const [furthest] = known.toSorted((a, b) => b.share - a.share);
   if (furthest?.state === 'promoted') return furthest;
   // Wait while the partitions were configured with different initial shares.
   if (furthest === undefined || known.some(({ asked }) => asked !== furthest.asked)) return null;
   // Some partitions have missed the last increase.
   if (known.some(({ share }) => share < furthest.share)) return furthest;
-  if (
-    known.length < releases.length ||
-    judgeSum(known, costMax).some((verdict) => verdict !== 'harmless')
-  ) {
-    return null;
-  }
+
+  if (known.length < releases.length) return null;
+  const verdicts = judgeSum(known, furthest.share, costMax);
+  if (verdicts.some((verdict) => verdict !== 'harmless')) return null;
+
   const { failed, tried } = sumTallies(known.map(({ next }) => next));
   const why = `no worse at ${furthest.share} % on all partitions: ${failed} of ${tried} first attempts failed`;
-  return { share: furthest.share < HALF ? HALF : 100, why };
+  return { share: nextShare(furthest.share), why };
 }
 
-/** Judges the summed counts of releases that have the same share. */
-function judgeSum(parts: readonly Release[], costMax: number): CanaryVerdict[] {
+/** Judges the summed counts of releases that are all at `share`. */
+function judgeSum(parts: readonly Release[], share: number, costMax: number): CanaryVerdict[] {
   const total = {
     now: sumTallies(parts.map(({ now }) => now)),
     next: sumTallies(parts.map(({ next }) => next)),
   };
-  return comparisons(total).map(([, one]) =>
-    judgeCanary(one, parts[0]!.share < HALF ? HALF : 100, { odds: ODDS, costMax }),
+  return comparisons(total).map(([, comparison]) =>
+    judgeCanary(comparison, nextShare(share), { odds: ODDS, costMax }),
   );
 }
 
 export function sumTallies(tallies: readonly Tally[]): Tally {
-  const sum = (name: keyof Tally): number => tallies.reduce((total, one) => total + one[name], 0);
+  const sum = (name: keyof Tally): number =>
+    tallies.reduce((total, tally) => total + tally[name], 0);
   return {
     tried: sum('tried'),
     failed: sum('failed'),
@@ -303,7 +307,7 @@ function comparisons({
   now,
   next,
 }: Pick<Release, 'now' | 'next'>): readonly (readonly [string, CanaryComparison])[] {
-  const compared = (count: (one: Tally) => FailureCount, allowed = 0): CanaryComparison => ({
+  const compared = (count: (tally: Tally) => FailureCount, allowed = 0): CanaryComparison => ({
     now: count(now),
     next: count(next),
     allowed,

@@ -60,13 +60,9 @@ export class Recovery {
   ): void {
     const work = this.#lifecycle;
     const { record, message } = item;
-    if (
-      record.agent === TOOL_AGENT &&
-      refusal.reason === 'denied' &&
-      this.decline(item, refusal, context, out)
-    ) {
-      return;
-    }
+    const isDeniedTool = record.agent === TOOL_AGENT && refusal.reason === 'denied';
+    if (isDeniedTool && this.decline(item, refusal, context, out)) return;
+
     // The dead letter needs the message. Read it from disk, after which this method is called
     // again.
     if (message === null) {
@@ -74,6 +70,7 @@ export class Recovery {
       work.items.save(item);
       return work.readMessage(item, out);
     }
+
     // A request that a shard hands back gets no dead letter, because someone could retry it while
     // another shard does the same work. If no shard takes over, the broker's item becomes a dead
     // letter instead, and retrying that continues this item.
@@ -81,47 +78,39 @@ export class Recovery {
       (record.caller ?? record.origin) !== undefined && record.cancelled === undefined;
     const isHandedBack =
       mayReassign && isAwaited && this.callerKey(item)?.startsWith(`${BROKER_AGENT}/`) === true;
-    const letter = isHandedBack
-      ? undefined
-      : this.storeDeadLetter(record.agent, message, refusal, item, context, out);
+    let letter: Id | undefined;
     if (isHandedBack) {
-      this.#recordFailure(record.agent, message, refusal, item, context.now, out, {
-        handed_back: true,
-      });
+      const extraFields = { handed_back: true };
+      this.#recordFailure(record.agent, message, refusal, item, context.now, out, extraFields);
+    } else {
+      letter = this.storeDeadLetter(record.agent, message, refusal, item, context, out);
     }
+
     const { error, step, isMismatch } = record.failure ?? {};
-    work.event(
-      item,
-      isHandedBack ? 'failed' : 'dead-letter',
-      { detail: refusal.detail, error, step },
-      out,
-    );
+    const event = isHandedBack ? 'failed' : 'dead-letter';
+    work.event(item, event, { detail: refusal.detail, error, step }, out);
     work.dropOperations(item, context, out);
     work.onWithdrawn(item, out);
+
     const retainedFields = {
       ...(letter && { letter }),
       message: { causation: message.causation, ...pickUser(message) },
-      ...(isMismatch === true ? { isMismatch } : {}),
+      ...(isMismatch === true && { isMismatch }),
+      progress: pickProgress(record),
     };
-    this.retain(item, { ...retainedFields, progress: pickProgress(record) }, out);
+    this.retain(item, retainedFields, out);
     work.remove(item, true, context.now, out);
 
-    const failure = {
+    let failure: StoredError = {
       ...handlerFailure(record.agent, record.type, refusal),
       ...pickRejections(record),
     };
     if (isHandedBack) {
-      work.reportEnding(item, { error: { ...failure, fields: { mayReassign } } }, context, out);
-    } else if (error?.name !== 'NonDeterminismError') {
-      work.reportEnding(item, { error: failure }, context, out);
-    } else {
-      work.reportEnding(
-        item,
-        { error: { ...failure, fields: { isMismatch: true } } },
-        context,
-        out,
-      );
+      failure = { ...failure, fields: { mayReassign } };
+    } else if (error?.name === 'NonDeterminismError') {
+      failure = { ...failure, fields: { isMismatch: true } };
     }
+    work.reportEnding(item, { error: failure }, context, out);
   }
 
   /**
@@ -131,12 +120,9 @@ export class Recovery {
    */
   decline(item: Item, refusal: Refusal, context: Context, out: ColdEffects): boolean {
     const { agent, type, caller, origin, owner, log } = item.record;
-    if (
-      log !== undefined ||
-      (caller === undefined && (origin === undefined || owner === undefined))
-    ) {
-      return false;
-    }
+    const isCallee = caller !== undefined || (origin !== undefined && owner !== undefined);
+    if (log !== undefined || !isCallee) return false;
+
     this.#lifecycle.event(item, 'cancelled', { detail: refusal.detail }, out);
     const error = { ...handlerFailure(agent, type, refusal), ...pickRejections(item.record) };
     this.#lifecycle.finish(item, { error }, context, out);
@@ -159,37 +145,31 @@ export class Recovery {
     const { type, data, source, time, correlation, approvals } = message;
     const letter = context.nextId();
     if (message.user !== undefined) linkToUser(message.user, 'message', letter, out);
-    const addressing = {
+
+    // The key carries the id under which the retry must store its result.
+    const resultId = item?.record.resultId;
+    const idempotencyKey =
+      resultId === undefined ? `again ${letter}` : `again ${letter} ${resultId}`;
+    const envelope = makeEnvelope(work.contracts.get(type)!, data, {
       id: letter,
       source,
       time,
       subject: agent,
       audience: work.agentAddress(agent),
       session: encodeSession(message.user, message.workId),
-    };
-    // The key carries the id under which the retry must store its result.
-    const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
-    const extraFields = {
       correlation,
       causation: correlation,
       approvals,
       idempotencyKey,
       traceparent: packTrace(message),
-    };
-    const envelope = makeEnvelope(work.contracts.get(type)!, data, {
-      ...addressing,
-      ...extraFields,
     });
+
     const rejection = item?.record.earlierRejections?.at(-1);
     const isRejected = rejection !== undefined && rejection.retry === undefined;
     const detail = isRejected ? withRejecter(refusal.detail, rejection) : refusal.detail;
+    const diagnosis = item === null ? {} : diagnose(item);
     // `bury` adds the envelope to the host's dead letters.
-    out.bury(
-      envelope,
-      { ...refusal, detail },
-      item?.record.tries ?? [],
-      item === null ? {} : diagnose(item),
-    );
+    out.bury(envelope, { ...refusal, detail }, item?.record.tries ?? [], diagnosis);
     this.#recordFailure(agent, message, refusal, item, context.now, out);
     return letter;
   }
@@ -206,23 +186,19 @@ export class Recovery {
     const { id, type } = message;
     this.#lifecycle.series.advance(agent, now, out);
     out.put(COUNT_TABLE, agent, this.#lifecycle.counters.add(agent, 'given_up'));
-    const thrown: Record<string, Json> =
-      item?.record.failure === undefined ? {} : { error: item.record.failure.error };
-    const ids = sampledIds(item?.trace ?? message);
-    const body = {
+
+    const body: Record<string, Json> = {
       agent,
       took: type,
       message: id,
       gave_up: refusal.reason,
       detail: refusal.detail,
-      ...ids,
-      ...thrown,
-      ...extraFields,
+      ...sampledIds(item?.trace ?? message),
     };
-    out.audit({
-      kind: 'decision',
-      body: item?.record.usage === undefined ? body : { ...body, usage: item.record.usage },
-    });
+    if (item?.record.failure !== undefined) body.error = item.record.failure.error;
+    Object.assign(body, extraFields);
+    if (item?.record.usage !== undefined) body.usage = item.record.usage;
+    out.audit({ kind: 'decision', body });
   }
 
   /** The key of the item that has called this one. */
@@ -233,11 +209,8 @@ export class Recovery {
   retain(item: Item, fields: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void {
     const { key, record } = item;
     const owner = this.callerKey(item);
-    this.retained.put(
-      key,
-      { ...fields, correlation: record.correlation, ...(owner === undefined ? {} : { owner }) },
-      out,
-    );
+    const retained = { ...fields, correlation: record.correlation };
+    this.retained.put(key, owner === undefined ? retained : { ...retained, owner }, out);
   }
 
   /**
@@ -267,14 +240,10 @@ export class Recovery {
     const key = this.retained.keyForDeadLetter(message.id);
     // Nothing was retained for this dead letter, so it starts as a new message.
     if (key === undefined) return work.route(message, { only: agent, resultId }, context, out);
+
     const { letter: _, progress, message: original, isMismatch, ...rest } = this.retained.get(key)!;
-    const item = work.enqueueNew(
-      agent,
-      { ...message, ...original, id: itemMessageId(key) },
-      context.now,
-      out,
-      progress?.priority,
-    );
+    const restored = { ...message, ...original, id: itemMessageId(key) };
+    const item = work.enqueueNew(agent, restored, context.now, out, progress?.priority);
     item.record.resultId = resultId;
     this.#restoreProgress(item, from, message.id, out);
     noteRetry(item.record, by, context.now - work.waits.clockOffset);
@@ -282,6 +251,7 @@ export class Recovery {
     if (isMismatch === true && from === undefined && item.record.compensating === undefined) {
       item.record.restartsOnMismatch = true;
     }
+
     this.retained.put(key, rest.owner === undefined ? null : rest, out);
   }
 
@@ -352,12 +322,10 @@ export class Recovery {
     for (const [owner, partitions, input] of this.#releasedOwners) {
       this.#lifecycle.cancellation.disown(owner);
       for (const to of partitions) {
-        this.#lifecycle.partition!.streams.send(
-          to,
-          { is: 'release-callees', owner, ...(input && { input }) },
-          out,
-        );
+        const transfer = { is: 'release-callees', owner, ...(input && { input }) } as const;
+        this.#lifecycle.partition!.streams.send(to, transfer, out);
       }
+
       for (const key of this.retained.ownedBy(owner)) {
         const { owner: _, ...rest } = this.retained.get(key)!;
         // If the owner is the broker, its request has ended without this shard. Retrying the
@@ -393,29 +361,27 @@ export class Recovery {
     addRejections(record, earlierRejections);
     if (record.view !== undefined) record.view = { ...record.view };
     items.setInputKey(item, record.inputKey);
+
     // Do not start before any cancelled callees have stopped.
     record.awaitsCallees = true;
     const step = record.compensating === true ? undefined : from;
     if (record.compensating === true) cancellation.markCancelled(item);
-    if (step === '') {
+
+    const hasLog = record.log !== undefined;
+    let where: string;
+    if (step === undefined) {
+      where = 'the failed step';
+      if (hasLog) items.append(item, { is: 'resumed' }, out);
+    } else if (step === '') {
+      where = 'the start';
       this.restart(item, salt, out);
-    } else if (record.log !== undefined) {
-      items.append(
-        item,
-        {
-          is: 'resumed',
-          ...(step !== undefined && { from: step, earlierSalt: record.repeat ?? null }),
-        },
-        out,
-      );
+    } else {
+      where = `step ${JSON.stringify(step)}`;
+      const earlierSalt = record.repeat ?? null;
+      if (hasLog) items.append(item, { is: 'resumed', from: step, earlierSalt }, out);
+      record.repeat = salt;
     }
-    if (step !== undefined && step !== '') record.repeat = salt;
-    const where =
-      step === undefined
-        ? 'the failed step'
-        : step === ''
-          ? 'the start'
-          : `step ${JSON.stringify(step)}`;
+
     out.audit({
       kind: 'decision',
       body: { agent: record.agent, message: item.id, type: record.type, resumed: salt, at: where },
@@ -438,15 +404,13 @@ export function handlerFailure(
  */
 function diagnose({ id, record }: Item): Diagnosis {
   const { error, step, from, isMismatch } = record.failure ?? {};
-  const resume = {
-    message: id,
-    ...(step === undefined ? {} : { step }),
-    ...(from === undefined || record.compensating === true ? {} : { from }),
-    ...(record.compensating === true
-      ? { isCompensating: true as const }
-      : isMismatch === true
-        ? { isMismatch }
-        : {}),
-  };
+  let resume: NonNullable<Diagnosis['resume']> = { message: id };
+  if (step !== undefined) resume = { ...resume, step };
+  if (record.compensating === true) {
+    resume = { ...resume, isCompensating: true };
+  } else {
+    if (from !== undefined) resume = { ...resume, from };
+    if (isMismatch === true) resume = { ...resume, isMismatch };
+  }
   return error === undefined ? { resume } : { error, resume };
 }

@@ -70,51 +70,13 @@ export class MessageRouter {
     const isRetry = route.only !== undefined && route.options === undefined;
     const message = withUser(isRetry ? given : inPrivateThread(given, contract), contract ?? {});
     linkMessage(given, message, out);
-    const { from, only, resultId, inputKey, options } = route;
-    for (const agent of only === undefined ? (this.receivers.get(message.type) ?? []) : [only]) {
-      // Skip a duplicate, which can occur for messages that the host does not deduplicate.
-      if (this.#work.items.get(`${agent}/${message.id}`) !== undefined) continue;
-      const isCyclic =
-        from !== undefined && this.#work.consumers.get(from)?.cyclic.has(agent) === true;
-      const refusal = isCyclic
-        ? this.countLoop(message.correlation, message.type, agent, context.now)
-        : null;
-      if (refusal !== null) {
-        this.#work.recovery.storeDeadLetter(agent, message, refusal, null, context, out);
-      } else if (only !== undefined || !this.#forward(agent, message, route, context.now, out)) {
-        const { record } = this.#work.accept(
-          agent,
-          message,
-          options,
-          only === undefined,
-          context,
-          out,
-        );
-        record.resultId = resultId;
-        if (route.parent !== undefined) record.parent = route.parent;
-        if (route.payers !== undefined) record.payers = route.payers;
-      }
-      const item =
-        inputKey === undefined ? undefined : this.#work.items.get(`${agent}/${message.id}`);
-      if (item === undefined) continue;
-      this.#work.items.setInputKey(item, inputKey);
-      if (options?.name === undefined) continue;
-      // Store the chosen id with the data's checksum, which reveals when the id is reused with
-      // other data.
-      item.record.view = {
-        time: message.time,
-        ...item.record.view,
-        name: options.name,
-        checksum: inputKey!.split(' ')[1]!,
-      };
-      indexName(item, out);
+
+    if (route.only !== undefined) return this.#deliver(route.only, message, route, context, out);
+    for (const agent of this.receivers.get(message.type) ?? []) {
+      this.#deliver(agent, message, route, context, out);
     }
-    if (
-      only !== undefined ||
-      !this.#work.options.outputs.some(({ type }) => type === message.type)
-    ) {
-      return;
-    }
+
+    if (!this.#work.options.outputs.some(({ type }) => type === message.type)) return;
     if (route.isHeld === true || isHeld(message)) {
       this.#work.enqueueNew(OUTPUT_AGENT, message, context.now, out);
     } else {
@@ -135,18 +97,16 @@ export class MessageRouter {
     record.unsent = message === null ? true : undefined;
     this.#work.items.save(standIn);
     if (message === null) return this.#work.readMessage(standIn, out);
+
     const caller = this.#work.items.get(record.caller?.key ?? '');
-    const callers =
-      caller === undefined
-        ? {}
-        : {
-            owner: caller.key,
-            callers: this.#work.calls.callerChain(caller, (item) => this.#work.laneFor(item)),
-          };
+    const callerFields = caller && {
+      owner: caller.key,
+      callers: this.#work.calls.callerChain(caller, (item) => this.#work.laneFor(item)),
+    };
     const fields = {
       agent: record.agent,
       isAwaited: true,
-      ...callers,
+      ...callerFields,
       ...(record.parent && { parent: record.parent }),
       ...(record.payers && { payers: record.payers }),
       ...pickRejections(record),
@@ -180,6 +140,7 @@ export class MessageRouter {
   trackInput(correlation: Id, at: Millis): TrackedInput {
     const known = this.#work.followed.get(correlation);
     if (known !== undefined) return known;
+
     const input = { at, looped: 0, since: 0 };
     this.#work.followed.set(correlation, input);
     if (this.#work.followed.size > TRACKED_INPUTS_MAX) {
@@ -192,9 +153,51 @@ export class MessageRouter {
   }
 
   countLoop(correlation: Id, type: string, agent: string, now: Millis): Refusal | null {
-    if ((this.trackInput(correlation, now).looped += 1) <= LOOPED_MAX) return null;
+    const input = this.trackInput(correlation, now);
+    input.looped += 1;
+    if (input.looped <= LOOPED_MAX) return null;
     const detail = `one input caused more than ${LOOPED_MAX} messages in a cycle, most recently ${type} for ${agent}: check the agents for a loop`;
     return { reason: 'over-budget', detail };
+  }
+
+  /** Gives a message to one agent, in this partition or another. */
+  #deliver(
+    agent: string,
+    message: FlowMessage,
+    route: Route,
+    context: Context,
+    out: ColdEffects,
+  ): void {
+    const work = this.#work;
+    const { id, type, correlation } = message;
+    const { from, only, resultId, inputKey, options } = route;
+    const itemKey = `${agent}/${id}`;
+    // Skip a duplicate, which can occur for messages that the host does not deduplicate.
+    if (work.items.get(itemKey) !== undefined) return;
+
+    const isCyclic = from !== undefined && work.consumers.get(from)?.cyclic.has(agent) === true;
+    const refusal = isCyclic ? this.countLoop(correlation, type, agent, context.now) : null;
+    if (refusal !== null) {
+      work.recovery.storeDeadLetter(agent, message, refusal, null, context, out);
+    } else if (only !== undefined || !this.#forward(agent, message, route, context.now, out)) {
+      const mayWait = only === undefined;
+      const { record } = work.accept(agent, message, options, mayWait, context, out);
+      record.resultId = resultId;
+      if (route.parent !== undefined) record.parent = route.parent;
+      if (route.payers !== undefined) record.payers = route.payers;
+    }
+
+    if (inputKey === undefined) return;
+    const item = work.items.get(itemKey);
+    if (item === undefined) return;
+    work.items.setInputKey(item, inputKey);
+
+    if (options?.name === undefined) return;
+    // Store the chosen id with the data's checksum, which reveals when the id is reused with other
+    // data.
+    const checksum = inputKey.split(' ')[1]!;
+    item.record.view = { time: message.time, ...item.record.view, name: options.name, checksum };
+    indexName(item, out);
   }
 
   /**
@@ -210,24 +213,20 @@ export class MessageRouter {
   ): boolean {
     const { resultId, parent, payers, options } = route;
     if (this.#work.partition === undefined) return false;
+
     const { type, data, id } = message;
     // A request for a shard must stay in its region. `place` is then the agent whose placement it
     // follows.
     const place = placementAgent(this.#work.lines.get(agent)!.agent, type, data);
     // Without an ordering key, duplicates meet in the partition of their idempotency key.
-    const lane = readLane(this.#work.contracts.get(type)!, data, message.user);
-    const key =
-      lane ??
-      (options?.mayBeDuplicate === true ? this.#work.emittedKeys.keyFor(message) : undefined);
+    let key = readLane(this.#work.contracts.get(type)!, data, message.user);
+    if (options?.mayBeDuplicate === true) key ??= this.#work.emittedKeys.keyFor(message);
     const to = this.remotePartition(agent, key, id, place);
     if (to === undefined) return false;
+
     if (resultId === undefined) {
-      this.#work.partition.forward(
-        to,
-        message,
-        { agent, ...this.#trackingFields(message), ...(options && { options }) },
-        out,
-      );
+      const fields = { agent, ...this.#trackingFields(message), ...(options && { options }) };
+      this.#work.partition.forward(to, message, fields, out);
     } else {
       const standIn = this.#work.addItem(agent, message, now, out);
       standIn.record.resultId = resultId;

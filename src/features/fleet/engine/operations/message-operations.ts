@@ -73,6 +73,7 @@ export class MessageOperations {
     });
     const subject = contract === null ? parse() : parseGivenData({ to, value: data }, parse);
     const { value } = subject;
+
     const user = this.#user;
     const sender = (): string | undefined =>
       contract === null ? signalSender(name, data) : namedUser(contract, readableValue(value));
@@ -86,10 +87,7 @@ export class MessageOperations {
     return this.#start(`signal ${name}`, subject, () => {
       const { flow, blobs } = this.#environment();
       const barred = flow?.findBarred(name, value) ?? [];
-      const request = ([stored, id]: readonly [
-        Json,
-        string | null | undefined,
-      ]): MessageRequest => ({
+      const request = (stored: Json, id?: string | null): MessageRequest => ({
         is: 'signal',
         target: id == null ? target : { id: id as Id },
         name,
@@ -102,9 +100,10 @@ export class MessageOperations {
       // derive that id.
       const find = user === undefined ? flow?.findRecipient : undefined;
       const recipient = find && (async () => find(to, sender()))();
-      if (staysInline(value) && recipient === undefined) return request([value, null]);
+      if (staysInline(value) && recipient === undefined) return request(value);
+
       return Promise.all([storePayload(blobs, value, description), recipient]).then(
-        request,
+        ([stored, id]) => request(stored, id),
         (error: unknown) => {
           if (!(error instanceof SkeinError && error.code === 'ambiguous')) throw error;
           const message = `messages of several users have the id ${JSON.stringify(to)}: name the user in the contract of the signal`;
@@ -147,12 +146,9 @@ export class MessageOperations {
   ): Promise<unknown> {
     const execution = this.#execution;
     const begin: BeginOperation = async (operation) => {
-      if (
-        this.#environment().flow?.hasBudget === true &&
-        !(await this.#operations.steps.admit(operation))
-      ) {
-        return;
-      }
+      const hasBudget = this.#environment().flow?.hasBudget === true;
+      if (hasBudget && !(await this.#operations.steps.admit(operation))) return;
+
       const built = build();
       const request = built instanceof Promise ? await built : built;
       if ('error' in request) return void execution.send({ do: 'store', ...operation, ...request });
@@ -160,14 +156,10 @@ export class MessageOperations {
       const received =
         request.is === 'result' ? execution.log.childResults.get(request.id) : undefined;
       if (received !== undefined) {
-        const ending =
-          received.error === undefined
-            ? { value: received.value ?? null }
-            : { error: received.error };
-        return void execution.send(
-          { do: 'store', ...operation, ...ending },
-          JSON.stringify(ending).length,
-        );
+        const { value, error } = received;
+        const ending = error === undefined ? { value: value ?? null } : { error };
+        const chars = JSON.stringify(ending).length;
+        return void execution.send({ do: 'store', ...operation, ...ending }, chars);
       }
       void execution.send({ do: 'address', ...operation, request }, JSON.stringify(request).length);
     };
@@ -175,9 +167,8 @@ export class MessageOperations {
     const decode = (ending: Ending): unknown => {
       const { value = null, error } = ending;
       if (error !== undefined) throw callFailure(execution, ending);
-      return referencedBlob(value) === null
-        ? parse(value)
-        : loadPayload(this.#environment().blobs, value, `the ${name}`).then(parse);
+      if (referencedBlob(value) === null) return parse(value);
+      return loadPayload(this.#environment().blobs, value, `the ${name}`).then(parse);
     };
 
     return execution.start('call', name, begin, decode, { subject });

@@ -129,6 +129,13 @@ const STEP_RULES = {
 };
 const NO_OPTIONS: StepOptions = {};
 
+/** The data of a call with the wrapper contract `MESH_TYPE`: an action or a gather. */
+interface MeshRequest {
+  readonly kind: string;
+  readonly type: string;
+  readonly options: Pick<StepOptions, 'reserve'>;
+}
+
 type WaitTiming = Omit<Extract<StepRequest, { do: 'wait' }>, 'do' | 'at' | 'kind' | 'name'>;
 
 /**
@@ -186,14 +193,10 @@ export class Operations {
     const accepted = this.#acceptStep('onAbort', name, run, options);
     const item = this.#options.execution.items.current;
     const index = (item ?? this.#handlerCounts).compensations++;
-    const start = AsyncResource.bind(() =>
-      this.steps.start(
-        name,
-        run,
-        accepted,
-        item?.items.placeCompensation(item, index) ?? { at: COMPENSATIONS + index },
-      ),
-    );
+    const start = AsyncResource.bind(() => {
+      const position = item?.items.placeCompensation(item, index) ?? { at: COMPENSATIONS + index };
+      return this.steps.start(name, run, accepted, position);
+    });
     if (this.#compensations.push(start) === 1) {
       void this.#options.execution.send({ do: 'compensates' });
     }
@@ -237,9 +240,11 @@ export class Operations {
     const { execution } = this.#options;
     this.steps.rejectInsideStep('patched');
     checkArgument('patched', 'name', name, aName);
-    if (this.#patches.has(name) || execution.log.patches.has(name)) {
-      return this.#patches.get(name) ?? true;
-    }
+
+    const earlierAnswer = this.#patches.get(name);
+    if (earlierAnswer !== undefined) return earlierAnswer;
+    if (execution.log.patches.has(name)) return true;
+
     const isNew = !isRecorded && !execution.isBehindLog;
     this.#patches.set(name, isNew);
     if (!isNew) return false;
@@ -249,11 +254,9 @@ export class Operations {
 
   sleep(duration: number | Date | Duration): Promise<unknown> {
     this.steps.checkCaller('sleep');
-    const isDate = duration instanceof Date;
-    checkArgument('sleep', 'duration', isDate ? duration.getTime() : duration, aSleep);
-    const timing = isDate
-      ? { ms: null, date: duration.getTime() }
-      : { ms: waitMs(typeof duration === 'string' ? parseDuration(duration)! : duration) };
+    const given = duration instanceof Date ? duration.getTime() : duration;
+    checkArgument('sleep', 'duration', given, aSleep);
+    const timing = sleepTiming(duration);
     return this.#wait(
       'sleep',
       '',
@@ -276,9 +279,8 @@ export class Operations {
         const data = decodeValue(stored);
         return contract === null || contract.check(data) ? data : contract.parse(data, description);
       } catch (error) {
-        throw new InvalidSignal(errorMessage(error).slice(0, DETAIL_CHARS_MAX).toWellFormed(), {
-          cause: error,
-        });
+        const detail = errorMessage(error).slice(0, DETAIL_CHARS_MAX).toWellFormed();
+        throw new InvalidSignal(detail, { cause: error });
       }
     };
 
@@ -288,11 +290,8 @@ export class Operations {
     const group = this.#waitGroup(groupKey, (item ?? this.#options.execution).deliveries);
     const timing = (): WaitTiming => {
       const { rank } = this.#waitGroups.get(groupKey)!;
-      return {
-        ms,
-        ...(rank !== 0 && { rank }),
-        ...(contract !== null && { userField: contract.user ?? '' }),
-      };
+      const ranked = rank === 0 ? { ms } : { ms, rank };
+      return contract === null ? ranked : { ...ranked, userField: contract.user ?? '' };
     };
 
     const promise = this.#wait('signal', name, timing, ({ value }) =>
@@ -307,14 +306,9 @@ export class Operations {
     this.#checkCall('call', contract);
     checkOptions<CallOptions>('call', options, { priority: aPriority });
     const description = `the result of ${contract.type}`;
-    return this.#call(
-      'call',
-      contract,
-      [data],
-      { ...options, concurrency: 1 },
-      ({ value = null }) =>
-        this.#load(value, description, (result) => parseStoredResult(contract, result)),
-    );
+    const decode = ({ value = null }: Ending): unknown =>
+      this.#load(value, description, (result) => parseStoredResult(contract, result));
+    return this.#call('call', contract, [data], { ...options, concurrency: 1 }, decode);
   }
 
   callAll(
@@ -324,22 +318,18 @@ export class Operations {
   ): Promise<unknown> {
     this.#checkCall('callAll', contract);
     checkArgument('callAll', 'list', list, is.listOf(is.anything));
-    const bounded =
-      options?.concurrency === Infinity
-        ? { ...options, concurrency: Math.max(1, list.length) }
-        : options;
+    const isUnbounded = options?.concurrency === Infinity;
+    const bounded = isUnbounded ? { ...options, concurrency: Math.max(1, list.length) } : options;
     checkOptions<CallAllOptions>('callAll', bounded, {
       concurrency: is.integer(1),
       priority: aPriority,
     });
+
     return this.#call('callAll', contract, list, bounded, async (_, parts) => {
       const results: unknown[] = [];
       for (const part of parts) {
-        const result = await loadPayload(
-          this.#options.environment().blobs,
-          part,
-          `a result of ${contract.type}`,
-        );
+        const { blobs } = this.#options.environment();
+        const result = await loadPayload(blobs, part, `a result of ${contract.type}`);
         results.push(parseStoredResult(contract, result));
       }
       return results;
@@ -360,13 +350,11 @@ export class Operations {
       const options = { ...delivery, ...this.#withSalt(workId, operation) };
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation))) return;
-      const stored = staysInline(copy, contract)
-        ? copy
-        : await storePayload(blobs, copy, description, contract);
-      void execution.send(
-        { do: 'start', ...operation, type, data: stored, options },
-        JSON.stringify(stored).length,
-      );
+
+      const isInline = staysInline(copy, contract);
+      const stored = isInline ? copy : await storePayload(blobs, copy, description, contract);
+      const chars = JSON.stringify(stored).length;
+      void execution.send({ do: 'start', ...operation, type, data: stored, options }, chars);
     };
 
     const decode = ({ value, error }: Ending): { readonly id: string } => {
@@ -407,25 +395,19 @@ export class Operations {
     const begin: BeginOperation = async (operation) => {
       const { flow, blobs } = environment();
       if (decision?.denial !== undefined) {
-        const value = await storePayload(
-          blobs,
-          { denial: decision.denial.toWellFormed() },
-          description,
-        );
-        return void execution.send(
-          { do: 'store', ...operation, value },
-          JSON.stringify(value).length,
-        );
-      }
-      if (flow === undefined || !(needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true)) {
-        return void execution.send({ do: 'store', ...operation });
+        const denial = decision.denial.toWellFormed();
+        const value = await storePayload(blobs, { denial }, description);
+        const chars = JSON.stringify(value).length;
+        return void execution.send({ do: 'store', ...operation, value }, chars);
       }
 
+      const needsDecision =
+        flow !== undefined && (needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true);
+      if (!needsDecision) return void execution.send({ do: 'store', ...operation });
+
       const stored = await storePayload(blobs, data, description);
-      void execution.send(
-        { do: 'stage', at: operation.at, list: [stored] },
-        JSON.stringify(stored).length,
-      );
+      const chars = JSON.stringify(stored).length;
+      void execution.send({ do: 'stage', at: operation.at, list: [stored] }, chars);
       void execution.send({ do: 'call', ...operation, type: TOOL_TYPE, concurrency: 1 });
     };
 
@@ -460,13 +442,13 @@ export class Operations {
     checkArgument(owner, 'run', run, is.function);
     if (options === undefined) return NO_OPTIONS;
     checkOptions<StepOptions>(owner, options, STEP_RULES);
+
     const { timeoutMs, reserve, ...others } = options;
     return {
       ...others,
-      ...(timeoutMs === undefined ? {} : { timeoutMs: timeLimit(timeoutMs) }),
-      ...(reserve === undefined
-        ? {}
-        : { reserve: { tokens: reserve.tokens ?? 0, usd: reserve.usd ?? 0 } }),
+      timeoutMs: timeoutMs === undefined ? undefined : timeLimit(timeoutMs),
+      reserve:
+        reserve === undefined ? undefined : { tokens: reserve.tokens ?? 0, usd: reserve.usd ?? 0 },
     };
   }
 
@@ -478,9 +460,8 @@ export class Operations {
   #waitGroup(key: string, deliveries: number): WaitGroup {
     const group = this.#waitGroups.get(key) ?? { rank: 0, open: [] };
     group.open = group.open.filter(({ state }) => state === 'open');
-    const next = group.open.some(({ awaitedAt = Infinity }) => awaitedAt < deliveries)
-      ? { rank: group.rank + 1, open: [] }
-      : group;
+    const hasLostRace = group.open.some(({ awaitedAt = Infinity }) => awaitedAt < deliveries);
+    const next = hasLostRace ? { rank: group.rank + 1, open: [] } : group;
     this.#waitGroups.set(key, next);
     return next;
   }
@@ -517,25 +498,17 @@ export class Operations {
     const { execution, environment } = this.#options;
     const description = `the ${contract.type} of a call`;
     const accept = (data: unknown): Json => acceptPayload(data, description, contract);
-    const copies =
-      kind === 'call'
-        ? [parseGivenData(list[0], () => accept(list[0]))]
-        : parseGivenData(list, () => Array.from(list, accept));
-    // An action or gather is a call with the wrapper contract `MESH_TYPE`. Name the operation after
-    // the request inside it.
-    const meshRequest =
-      contract.type === MESH_TYPE
-        ? (copies[0] as unknown as {
-            readonly kind: string;
-            readonly type: string;
-            readonly options: Pick<StepOptions, 'reserve'>;
-          })
-        : undefined;
+    let copies: readonly Json[];
+    if (kind === 'call') copies = [parseGivenData(list[0], () => accept(list[0]))];
+    else copies = parseGivenData(list, () => Array.from(list, accept));
+
+    const isMesh = contract.type === MESH_TYPE;
+    const meshRequest = isMesh ? (copies[0] as unknown as MeshRequest) : undefined;
     const reserve = meshRequest?.options.reserve;
-    const workIds =
-      contract.to === undefined
-        ? this.#causedWork?.next('call', contract, copies)
-        : this.#causedWork && [this.#causedWork.forward()];
+
+    let workIds: readonly string[] | undefined;
+    if (contract.to === undefined) workIds = this.#causedWork?.next('call', contract, copies);
+    else if (this.#causedWork !== undefined) workIds = [this.#causedWork.forward()];
 
     let onEnded: (() => void) | undefined;
     const begin: BeginOperation = async (operation, logged) => {
@@ -554,20 +527,26 @@ export class Operations {
       const staged: Json[] = [];
       for (const [index, given] of copies.entries()) {
         if (logged?.parts?.[index] !== undefined) continue;
-        const copy =
-          contract.addFields === undefined
-            ? given
-            : ({ ...(given as object), ...contract.addFields() } as Json);
-        const data = staysInline(copy, contract)
-          ? copy
-          : await storePayload(blobs, copy, description, contract);
+        let data = given;
+        if (contract.addFields !== undefined) {
+          data = { ...(given as object), ...contract.addFields() } as Json;
+        }
+        if (!staysInline(data, contract)) {
+          data = await storePayload(blobs, data, description, contract);
+        }
+        if (!isRepeated) {
+          staged.push(data);
+          continue;
+        }
+
         const id = logged?.left?.get(index);
         const work = this.#withSalt(workIds?.[index], operation);
-        staged.push(
-          isRepeated
-            ? ({ index, data, ...(id === undefined ? {} : { id }), ...work } satisfies RepeatedCall)
-            : data,
-        );
+        staged.push({
+          index,
+          data,
+          ...(id !== undefined && { id }),
+          ...work,
+        } satisfies RepeatedCall);
       }
 
       for (const { part, chars } of splitIntoParts(staged)) {
@@ -582,7 +561,7 @@ export class Operations {
         ...(contract.relay && { relay: contract.relay }),
         concurrency,
         ...(priority !== undefined && { priority }),
-        ...(isRepeated ? { isRepeated } : {}),
+        ...(isRepeated && { isRepeated }),
       });
 
       // A handler that was suspended now could not resume without a budget.
@@ -603,13 +582,11 @@ export class Operations {
       return decode(ending, parts);
     };
 
-    return execution.start(
-      kind,
-      meshRequest === undefined ? contract.type : `${meshRequest.kind} ${meshRequest.type}`,
-      begin,
-      decodeEnding,
-      { subject: kind === 'call' ? copies[0] : copies },
-    );
+    // An action or gather is named after the request inside its wrapper contract.
+    const name =
+      meshRequest === undefined ? contract.type : `${meshRequest.kind} ${meshRequest.type}`;
+    const subject = kind === 'call' ? copies[0] : copies;
+    return execution.start(kind, name, begin, decodeEnding, { subject });
   }
 
   /** A message that a retry from an earlier step sends again is new work. */
@@ -621,17 +598,15 @@ export class Operations {
   }
 
   #load(stored: Json, description: string, then: (value: Json) => unknown): unknown {
-    return referencedBlob(stored) === null
-      ? then(stored)
-      : loadPayload(this.#options.environment().blobs, stored, description).then(then);
+    if (referencedBlob(stored) === null) return then(stored);
+    return loadPayload(this.#options.environment().blobs, stored, description).then(then);
   }
 }
 
 function toDecision(stored: Json): Decision {
   const { denial, input = null } = stored as { readonly denial?: string; readonly input?: Json };
-  return denial === undefined
-    ? { allowed: true, approved: { input } }
-    : { allowed: false, reason: denial };
+  if (denial !== undefined) return { allowed: false, reason: denial };
+  return { allowed: true, approved: { input } };
 }
 
 /** Splits a list into parts that each fit into one request to the actor. */
@@ -640,15 +615,15 @@ export function splitIntoParts(list: readonly Json[]): { readonly part: Json[]; 
   for (const value of list) {
     const chars = JSON.stringify(value).length;
     const last = parts.at(-1);
-    if (
-      last === undefined ||
-      last.part.length >= STAGED_ITEMS_MAX ||
-      last.chars + chars > STAGED_CHARS_MAX
-    ) {
-      parts.push({ part: [value], chars });
-    } else {
+    const fits =
+      last !== undefined &&
+      last.part.length < STAGED_ITEMS_MAX &&
+      last.chars + chars <= STAGED_CHARS_MAX;
+    if (fits) {
       last.part.push(value);
       last.chars += chars;
+    } else {
+      parts.push({ part: [value], chars });
     }
   }
   return parts;
@@ -660,6 +635,11 @@ export function splitIntoParts(list: readonly Json[]): { readonly part: Json[]; 
  */
 export function deterministicHex(idempotencyKey: string, number: number): string {
   return sha256Hex(`${idempotencyKey} ${number}`);
+}
+
+function sleepTiming(duration: number | Date | Duration): WaitTiming {
+  if (duration instanceof Date) return { ms: null, date: duration.getTime() };
+  return { ms: waitMs(typeof duration === 'string' ? parseDuration(duration)! : duration) };
 }
 
 /**

@@ -25,6 +25,7 @@ import type { Step, StepOptions } from '../definition/context.ts';
 import {
   type AgentPayload,
   COMPENSATIONS,
+  type Ending,
   type FlowAgent,
   isSharedResult,
   type LoggedOperation,
@@ -120,10 +121,9 @@ const stepScopes = new AsyncLocalStorage<StepScope>();
  */
 export function noteStepInput(input: (() => unknown) | undefined, model?: ModelNote): void {
   const scope = stepScopes.getStore();
-  scope?.runner.note(
-    { at: scope.output.at, name: scope.name, tookMs: 0, ...(model && { model }) },
-    input,
-  );
+  if (scope === undefined) return;
+  const note = { at: scope.output.at, name: scope.name, tookMs: 0 };
+  scope.runner.note(model ? { ...note, model } : note, input);
 }
 
 /**
@@ -157,10 +157,9 @@ export async function reserveInStep(
 ): Promise<SettleCall> {
   const scope = stepScopes.getStore();
   if (scope?.budget === undefined) return () => {};
-  return await scope.budget.reserveCall(
-    estimate,
-    AbortSignal.any([scope.step.signal, ...(signal === undefined ? [] : [signal])]),
-  );
+  const signals = [scope.step.signal];
+  if (signal !== undefined) signals.push(signal);
+  return await scope.budget.reserveCall(estimate, AbortSignal.any(signals));
 }
 
 const refusingSteps = new WeakSet<Step>();
@@ -233,7 +232,9 @@ export class StepRunner {
   waitFor(stored: Promise<unknown>): void {
     const barrier = this.#barrier === null ? stored : Promise.all([this.#barrier, stored]);
     this.#barrier = barrier;
-    void barrier.then(() => this.#barrier === barrier && (this.#barrier = null));
+    void barrier.then(() => {
+      if (this.#barrier === barrier) this.#barrier = null;
+    });
   }
 
   /** Starts a step. For a compensation, `compensation` is its position in the step log. */
@@ -248,17 +249,16 @@ export class StepRunner {
     }
 
     const { current: item, tool } = this.#options.execution.items;
-    const branch = compensation === undefined && item === undefined ? currentBranch() : '';
+    const isTopLevel = compensation === undefined && item === undefined;
+    const branch = isTopLevel ? currentBranch() : '';
     const retries = stepRetries(this.#options.agent, options);
     const caller = new AsyncResource('SkeinStep');
     const idempotencyKey = this.#keyFor(name, branch ?? '', compensation, item, tool, options.key);
     const plan = { name, run, retries, caller, idempotencyKey, ...options };
 
-    const retriesInPlace =
-      !hasPositionalSteps(this.#options.payload) ||
-      compensation !== undefined ||
-      item !== undefined;
+    const retriesInPlace = !hasPositionalSteps(this.#options.payload) || !isTopLevel;
     if (retries.hasAgentPolicy || retriesInPlace) return this.#start(plan, branch, compensation);
+
     const single = { ...retries, policy: { ...retries.policy, triesMax: 1 } };
     return retryAsSeparateSteps(retries.policy, {
       start: (earlierFailures, isLast) =>
@@ -277,36 +277,31 @@ export class StepRunner {
   async admit(operation: Operation, request: BudgetRequest = {}): Promise<boolean> {
     const { execution, environment } = this.#options;
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
-    const before = pauses();
+    const pausesBefore = pauses();
+
     let ceiling: Spend | undefined;
     for (let polls = 0; ; polls++) {
       await execution.send({ do: 'admit', ...operation, ...request });
-      if (execution.isAbandoned(operation.at)) return false;
-      if (
-        execution.isOver ||
-        pauses() > before ||
-        execution.log.operations.get(operation.at)?.state === 'ended'
-      ) {
-        return false;
-      }
+      if (execution.isAbandoned(operation.at) || execution.isOver) return false;
+      const isRefused =
+        pauses() > pausesBefore || execution.log.operations.get(operation.at)?.state === 'ended';
+      if (isRefused) return false;
+
       const { flow, io } = environment();
       if (flow?.confirmReservation === undefined) return true;
       const admission = await flow.readAdmission(operation.at);
       ceiling = admission?.ceiling;
       if (admission !== null) break;
+
       if (io.signal.aborted) return false;
-      await new Promise<void>(
-        (resolve) =>
-          void environment().pause(backoffMs(polls, CLAIM_POLL_MS, CLAIM_POLL_MS_MAX), resolve),
-      );
+      const pollMs = backoffMs(polls, CLAIM_POLL_MS, CLAIM_POLL_MS_MAX);
+      await new Promise<void>((resolve) => void environment().pause(pollMs, resolve));
     }
 
-    if (
-      (request.reserve ?? ceiling) === undefined ||
-      (await environment().flow?.confirmReservation?.(ceiling)) !== false
-    ) {
-      return !execution.isOver;
-    }
+    const hasReserved = (request.reserve ?? ceiling) !== undefined;
+    const isContended =
+      hasReserved && (await environment().flow?.confirmReservation?.(ceiling)) === false;
+    if (!isContended) return !execution.isOver;
     void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
     return false;
   }
@@ -321,13 +316,18 @@ export class StepRunner {
   note(note: Omit<StepNote, 'do'>, input?: () => unknown): void {
     const { flow, io } = this.#options.environment();
     if (flow?.isSimulated !== false || io.signal.aborted || this.#options.execution.isOver) return;
+
     const text = input === undefined || flow.hasEncrypted ? '' : notedText(input);
     const { model } = note;
-    // The hash of a prompt that is not recorded would confirm a guess of it.
-    const rest = text
-      ? { input: text }
-      : model && { model: { name: model.name, thread: model.thread, earlier: model.earlier } };
-    flow.link.request({ do: 'note', ...note, ...rest }, text.length).catch(() => {});
+    let request: StepNote = { do: 'note', ...note };
+    if (text !== '') {
+      request = { ...request, input: text };
+    } else if (model) {
+      // The hash of a prompt that is not recorded would confirm a guess of it.
+      const { name, thread, earlier } = model;
+      request = { ...request, model: { name, thread, earlier } };
+    }
+    flow.link.request(request, text.length).catch(() => {});
   }
 
   /**
@@ -344,33 +344,36 @@ export class StepRunner {
     key?: string | number,
   ): string {
     const { idempotencyKey, payload, execution } = this.#options;
-    const branch = key === undefined ? givenBranch : '';
     const stableName = name === tool?.stepName ? tool.name : name;
-    const label = `${stableName.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
+    let label = stableName.replaceAll(/[^\w.-]/g, '_').slice(0, 32);
+    if (compensation !== undefined) label += '~abort';
     if (hasPositionalSteps(payload) && compensation === undefined && item === undefined) {
       return positionalKey(idempotencyKey, execution, label);
     }
-    const place =
-      item === undefined
-        ? branch
-        : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
-    const qualifier = tool === undefined ? place : placeInTool(tool, branch);
-    const keyedLabel =
-      key === undefined ? label : `${label}~i${sha256Hex(String(key)).slice(0, 20)}`;
-    const qualifiedLabel = qualifier === '' ? keyedLabel : `${keyedLabel}~${qualifier}`;
-    const count = this.#counts.get(qualifiedLabel) ?? 0;
-    this.#counts.set(qualifiedLabel, count + 1);
-    return `${idempotencyKey}/${count}-${qualifiedLabel}`;
+
+    const branch = key === undefined ? givenBranch : '';
+    let place = branch;
+    if (item !== undefined) {
+      place = `k${item.id}`;
+      if (compensation !== undefined) place += `.${compensation.item!.index}`;
+    }
+    if (tool !== undefined) place = placeInTool(tool, branch);
+
+    if (key !== undefined) label += `~i${sha256Hex(String(key)).slice(0, 20)}`;
+    if (place !== '') label += `~${place}`;
+
+    const count = this.#counts.get(label) ?? 0;
+    this.#counts.set(label, count + 1);
+    return `${idempotencyKey}/${count}-${label}`;
   }
 
   /** Gives a step that a retry repeats a new idempotency key. */
   #withSalt(plan: StepPlan, operation: Operation): StepPlan {
     const { payload, execution } = this.#options;
-    const salt =
-      payload.repeat === undefined ? undefined : execution.log.salt(operation, payload.repeat);
-    return salt === undefined
-      ? plan
-      : { ...plan, idempotencyKey: `${plan.idempotencyKey}~${salt.slice(-12)}` };
+    if (payload.repeat === undefined) return plan;
+    const salt = execution.log.salt(operation, payload.repeat);
+    if (salt === undefined) return plan;
+    return { ...plan, idempotencyKey: `${plan.idempotencyKey}~${salt.slice(-12)}` };
   }
 
   #start(
@@ -380,26 +383,22 @@ export class StepRunner {
   ): Promise<unknown> {
     const { execution, environment } = this.#options;
     const { name } = plan;
+
     // The result is stored as text, so that every run sees the fields in the order in which the
     // step returned them.
-    const parse = (text: Json): unknown => {
+    const parse = (stored: Json): unknown => {
+      const text = stored as string;
       const isRecorded =
         plan.ledger === true &&
-        (text as string).length <= LEDGER_CHARS_MAX &&
+        text.length <= LEDGER_CHARS_MAX &&
         this.results.length < LEDGER_RESULTS_MAX;
       if (isRecorded) {
-        this.results.push({ step: name, value: readableValue(JSON.parse(text as string)) as Json });
+        this.results.push({ step: name, value: readableValue(JSON.parse(text)) as Json });
       }
-      return decodeValue(JSON.parse(text as string) as Json);
+      return decodeValue(JSON.parse(text) as Json);
     };
 
-    const decode = ({
-      value,
-      error,
-    }: {
-      readonly value?: Json;
-      readonly error?: StoredError;
-    }): unknown => {
+    const decode = ({ value, error }: Ending): unknown => {
       if (error !== undefined) throw errorFrom(error, replayRules(environment()).errorClasses);
       if (value === undefined) return undefined;
       if (isSharedResult(value)) {
@@ -407,9 +406,8 @@ export class StepRunner {
           `cannot read ${resultName(name)}: an earlier step's record is damaged; run skein verify`,
         );
       }
-      return referencedBlob(value) === null
-        ? parse(value)
-        : loadPayload(environment().blobs, value, resultName(name)).then(parse);
+      if (referencedBlob(value) === null) return parse(value);
+      return loadPayload(environment().blobs, value, resultName(name)).then(parse);
     };
 
     const begin: BeginOperation = (operation, logged) =>
@@ -443,7 +441,8 @@ export class StepRunner {
     environment: RunEnvironment,
   ): Promise<StepBudget | null> {
     const { execution, payload } = this.#options;
-    const id = `${payload.run}-${(this.#attemptCount += 1)}`;
+    this.#attemptCount += 1;
+    const id = `${payload.run}-${this.#attemptCount}`;
     // An exhausted budget would never let a suspended step continue, so an optional one reserves
     // inside its function.
     if (plan.isOptional === true) return new StepBudget(id, 'nothing', execution, environment);
@@ -451,18 +450,19 @@ export class StepRunner {
     const { reserve } = plan;
     const { ceiling, expected = reserve, details = {} } = plan.estimate?.() ?? {};
     const stated = reserve === undefined ? ceiling && { ceiling } : { reserve };
-    const pending = { id, expected: expected ?? {}, details };
-    // A metered agent commits its spending while it works.
-    const isMetered = environment.flow?.plan.isMetered === true;
-    const request = isMetered
-      ? stated
-      : { ...(stated ?? { sites: this.#hashSites(plan) }), pending };
-    const budget = new StepBudget(
-      id,
-      isMetered ? 'nothing' : stated ? 'stated' : 'usual',
-      execution,
-      environment,
-    );
+
+    let request: BudgetRequest | undefined;
+    let budget: StepBudget;
+    if (environment.flow?.plan.isMetered === true) {
+      // A metered agent commits its spending while it works.
+      request = stated;
+      budget = new StepBudget(id, 'nothing', execution, environment);
+    } else {
+      const pending = { id, expected: expected ?? {}, details };
+      request = stated ? { ...stated, pending } : { sites: this.#hashSites(plan), pending };
+      budget = new StepBudget(id, stated ? 'stated' : 'usual', execution, environment);
+    }
+
     if (await this.admit(operation, request)) return budget;
     budget.end(false);
     return null;
@@ -503,20 +503,16 @@ export class StepRunner {
     if (result === undefined) {
       // A pause suspends the handler, which then continues on another instance. If other work keeps
       // it from being suspended, the step runs here once it is due.
-      if (
+      const mustHandOff =
         flow?.isRetiring?.() === true &&
         execution.canSuspend &&
         logged?.state !== 'due' &&
-        operation.at < COMPENSATIONS
-      ) {
-        return void execution.send({ do: 'pause', ...operation, ms: HAND_OFF_MS });
-      }
+        operation.at < COMPENSATIONS;
+      if (mustHandOff) return void execution.send({ do: 'pause', ...operation, ms: HAND_OFF_MS });
 
       // The reservation can share the commit that the barrier waits for.
-      const budget =
-        flow?.hasBudget === true
-          ? await this.#admitAttempt(plan, operation, environment)
-          : undefined;
+      let budget: StepBudget | null | undefined;
+      if (flow?.hasBudget === true) budget = await this.#admitAttempt(plan, operation, environment);
       if (this.#barrier !== null) await this.#barrier;
       if (execution.items.tool !== undefined) await execution.items.tool.stored;
       if (budget === null || execution.isOver) return budget?.end(false);
@@ -542,6 +538,7 @@ export class StepRunner {
         budget?.end(environment.io.signal.aborted || execution.isAbandoned(operation.at));
         for (const scope of scopes) scope.spending.endStep(scope, false);
         tookMs = elapsed();
+
         // Keep what a cancelled step has written, like the partial answer of a chat that the user
         // has stopped.
         if (environment.io.signal.aborted) output.isOpen = false;
@@ -551,11 +548,8 @@ export class StepRunner {
 
         const hasCalledModel =
           plan.estimate !== undefined || scopes.some(({ calls }) => calls !== undefined);
-        const error = await classifyError(
-          { ...plan, hasCalledModel },
-          thrown,
-          replayRules(environment).errorClasses,
-        );
+        const { errorClasses } = replayRules(environment);
+        const error = await classifyError({ ...plan, hasCalledModel }, thrown, errorClasses);
         return this.#reportFailure(plan, { ...operation, tookMs }, logged, error);
       } finally {
         clearTimeout(noteTimer);
@@ -584,12 +578,8 @@ export class StepRunner {
       stored = execution.log.values.share(result);
     }
 
-    const request = {
-      do: 'store',
-      ...operation,
-      tookMs,
-      ...(stored === null ? {} : { value: stored }),
-    } as const;
+    const ending = stored === null ? {} : { value: stored };
+    const request = { do: 'store', ...operation, tookMs, ...ending } as const;
     const send = (): void =>
       void execution.send(request, chars).then((isDurable) => {
         if (!isDurable) return;
@@ -629,26 +619,16 @@ export class StepRunner {
   ): void {
     const { execution } = this.#options;
     const chars = JSON.stringify(error).length;
-    const ms = pauseBeforeRetry(
-      idempotencyKey,
-      retries.policy,
-      logged,
-      error,
-      this.#options.environment().now(),
-    );
+    const now = this.#options.environment().now();
+    const ms = pauseBeforeRetry(idempotencyKey, retries.policy, logged, error, now);
     if (ms === null) {
       const final =
         isRetriedSeparately === true ? error : ({ ...error, isExhausted: true } as const);
       return void execution.send({ do: 'store', ...attempt, error: final }, chars);
     }
 
-    const pause = {
-      do: 'pause',
-      ...attempt,
-      ms,
-      error,
-      attempt: (logged?.failures ?? 0) + 1,
-    } as const;
+    const attemptNumber = (logged?.failures ?? 0) + 1;
+    const pause = { do: 'pause', ...attempt, ms, error, attempt: attemptNumber } as const;
     void execution.send(retries.hasAgentPolicy ? { ...pause, hasAgentPolicy: true } : pause, chars);
   }
 
@@ -664,51 +644,34 @@ export class StepRunner {
     budget: StepBudget | undefined,
     scopes: StepScope[],
   ): unknown {
-    const { agent } = this.#options;
+    const { agent, execution, spending } = this.#options;
     // An agent's explicit limit covers its steps.
     const timeoutMs = ownLimit ?? (agent.hasDefaultTimeout === true ? TIMEOUT_MS : undefined);
     const limitMs = timeoutMs ?? agent.timeoutMs;
+
+    // The controllers are created only if the step reads its signal or times out.
     let timeout: AbortController | undefined;
     let signal: AbortSignal | undefined;
     const step: Step = withSignal({ idempotencyKey, attempt }, () => {
-      const race = (this.#options.execution.started.get(output.at)!.controller ??=
-        new AbortController());
-      if (this.#options.execution.isAbandoned(output.at)) {
+      const started = execution.started.get(output.at)!;
+      const race = (started.controller ??= new AbortController());
+      if (execution.isAbandoned(output.at)) {
         race.abort(new CancelledError('the step has lost a race'));
       }
-      return (signal ??= AbortSignal.any([
-        environment.signal.signal,
-        race.signal,
-        (timeout ??= new AbortController()).signal,
-      ]));
+      timeout ??= new AbortController();
+      signal ??= AbortSignal.any([environment.signal.signal, race.signal, timeout.signal]);
+      return signal;
     });
 
     const trace = environment.flow?.trace ?? null;
-    const runReserved: StepFunction =
-      isOptional === true && budget !== undefined && estimate !== undefined
-        ? () =>
-            budget.reserveCall(estimate, step.signal, true).then(async (settle) => {
-              try {
-                return await run(step);
-              } finally {
-                settle();
-              }
-            })
-        : run;
+    const reservesInside = isOptional === true && budget !== undefined && estimate !== undefined;
+    const runReserved = reservesInside ? withReservation(run, budget, estimate) : run;
     const scoped = (): unknown => {
-      const scope = {
-        runner: this,
-        name,
-        step,
-        output,
-        limitMs,
-        budget,
-        draws: 0,
-        spending: this.#options.spending,
-      };
+      const scope = { runner: this, name, step, output, limitMs, budget, draws: 0, spending };
       scopes.push(scope);
       return stepScopes.run(scope, runReserved, step);
     };
+
     const restore = timeoutMs === undefined ? undefined : environment.extend(timeoutMs);
     const deadline = environment.now() + limitMs;
     const result = environment.retryOnStorageFailure(
@@ -722,7 +685,8 @@ export class StepRunner {
     const expire = (): void => {
       const error = new TimeoutError(`step "${name}" did not finish within ${limitMs} ms`);
       reject(error);
-      (timeout ??= new AbortController()).abort(error);
+      timeout ??= new AbortController();
+      timeout.abort(error);
       budget?.end(true);
     };
 
@@ -742,13 +706,28 @@ export class StepRunner {
   }
 }
 
+/** Makes an optional step reserve its estimate inside its function, and settle it afterwards. */
+function withReservation(
+  run: StepFunction,
+  budget: StepBudget,
+  estimate: () => CallEstimate,
+): StepFunction {
+  return (step) =>
+    budget.reserveCall(estimate, step.signal, true).then(async (settle) => {
+      try {
+        return await run(step);
+      } finally {
+        settle();
+      }
+    });
+}
+
 /** The input as JSON text, or an empty string if it cannot be serialized. */
 function notedText(input: () => unknown): string {
   try {
     const text = JSON.stringify(input()) ?? '';
-    return text.length <= NOTED_CHARS_MAX
-      ? text
-      : `"The input has ${text.length} characters, which is too long to record."`;
+    if (text.length <= NOTED_CHARS_MAX) return text;
+    return `"The input has ${text.length} characters, which is too long to record."`;
   } catch {
     return '';
   }

@@ -67,9 +67,8 @@ export function findUnstableUses(source: string): UnstableUse[] {
  * `instanceof`.
  */
 export function findTestedClasses(source: string): TestedClass[] {
-  return source.includes('instanceof') && source.includes('catch')
-    ? new HandlerScan(source).testedClasses()
-    : [];
+  if (!source.includes('instanceof') || !source.includes('catch')) return [];
+  return new HandlerScan(source).testedClasses();
 }
 
 class HandlerScan {
@@ -98,12 +97,14 @@ class HandlerScan {
   uses(): UnstableUse[] {
     const handler = this.#functions[0];
     if (handler === undefined || !this.#mayStartOperation(handler)) return [];
+
     const replayed = this.#replayedFunctions(handler);
     const uses: UnstableUse[] = [];
     for (let index = 0; index < this.#tokens.length; index++) {
       // `ctx.busy` declares that its work is safe to repeat.
       if (this.#calledMember(index) === 'busy') index = this.#tokens[index + 1]!.closer ?? index;
-      const use = replayed.has(this.#owners[index]!) ? this.#useAt(index) : null;
+      if (!replayed.has(this.#owners[index]!)) continue;
+      const use = this.#useAt(index);
       if (use !== null) uses.push({ ...use, offset: this.#tokens[index]!.offset });
     }
     return uses;
@@ -112,9 +113,10 @@ class HandlerScan {
   testedClasses(): TestedClass[] {
     const handler = this.#functions[0];
     if (handler === undefined || !this.#mayStartOperation(handler)) return [];
-    return this.#tokens.flatMap(({ text }, index) =>
-      text === 'catch' && this.#text(index + 1) === '(' ? this.#testedInCatch(index) : [],
-    );
+    return this.#tokens.flatMap(({ text }, index) => {
+      const isCatch = text === 'catch' && this.#text(index + 1) === '(';
+      return isCatch ? this.#testedInCatch(index) : [];
+    });
   }
 
   #testedInCatch(keyword: number): TestedClass[] {
@@ -135,6 +137,7 @@ class HandlerScan {
     for (let index = parameter + 1; index < end; index++) {
       const isError = this.#text(index - 1) === this.#text(parameter) && !this.#isMember(index - 1);
       if (this.#text(index) !== 'instanceof' || !isError) continue;
+
       let last = index + 1;
       while (this.#isMember(last + 2)) last += 2;
       if (this.#tokens[last]?.isName === true) {
@@ -148,7 +151,9 @@ class HandlerScan {
   #chainStart(member: number): number {
     let start = member;
     while (this.#isMember(start)) {
-      start = this.#text(start - 2) === ')' ? this.#tokens[start - 2]!.opener - 1 : start - 2;
+      const beforeDot = start - 2;
+      const isCall = this.#text(beforeDot) === ')';
+      start = isCall ? this.#tokens[beforeDot]!.opener - 1 : beforeDot;
     }
     return start;
   }
@@ -160,6 +165,7 @@ class HandlerScan {
     if (second < 0) return false;
     if (this.#text(second) === '{') this.#addPattern(second);
     else this.#contexts.add(this.#text(second));
+
     let isUsed = false;
     for (let index = this.#tokens[parameters]!.closer!; index < this.#tokens.length; index++) {
       if (!this.#contexts.has(this.#text(index)) || this.#isMember(index)) continue;
@@ -179,10 +185,9 @@ class HandlerScan {
       if (this.#text(index) === '...') {
         this.#contexts.add(this.#text(index + 1));
       } else {
-        this.#members.set(
-          this.#text(this.#text(index + 1) === ':' ? index + 2 : index),
-          this.#text(index),
-        );
+        const isRenamed = this.#text(index + 1) === ':';
+        const localName = this.#text(isRenamed ? index + 2 : index);
+        this.#members.set(localName, this.#text(index));
       }
     }
   }
@@ -200,16 +205,13 @@ class HandlerScan {
       if (OPERATION.test(this.#calledMember(index) ?? '')) replayed.add(owner);
       else if (!this.#isMember(index)) calledNames.get(owner)!.add(text);
     }
+
     // The loop also visits the functions that it adds.
     for (const caller of replayed) {
       for (const range of this.#functions) {
         const isCalledByName = range.name !== undefined && calledNames.get(caller)!.has(range.name);
-        if (
-          isCalledByName ||
-          (this.#parents.get(range) === caller && this.#isCalledInPlace(range))
-        ) {
-          replayed.add(range);
-        }
+        const isCalledInPlace = this.#parents.get(range) === caller && this.#isCalledInPlace(range);
+        if (isCalledByName || isCalledInPlace) replayed.add(range);
       }
     }
     return replayed;
@@ -217,11 +219,11 @@ class HandlerScan {
 
   #isCalledInPlace({ start, end }: FunctionRange): boolean {
     const { opener } = this.#tokens[start]!;
-    if (this.#text(opener) !== '(' || (opener !== start - 1 && this.#text(start - 1) !== ',')) {
-      return false;
-    }
-    const isInvoked =
-      opener === start - 1 && this.#text(end + 1) === ')' && this.#text(end + 2) === '(';
+    const isFirst = opener === start - 1;
+    const isArgument = this.#text(opener) === '(' && (isFirst || this.#text(start - 1) === ',');
+    if (!isArgument) return false;
+
+    const isInvoked = isFirst && this.#text(end + 1) === ')' && this.#text(end + 2) === '(';
     return isInvoked || CALLS_IN_PLACE.test(this.#text(opener - 1));
   }
 
@@ -238,18 +240,20 @@ class HandlerScan {
     const owner = this.#isMember(index) ? this.#text(index - 2) : null;
     // Compilers call an imported function as `(0, module.name)(...)`.
     const isCalled = next === '(' || (next === ')' && this.#text(index + 2) === '(');
-    const kind = MEMBERS.get(`${owner}.${name}`);
-    if (kind !== undefined && (isCalled || next === '.')) {
-      return { name: `${owner}.${name}${isCalled ? '()' : ''}`, kind };
-    }
+
+    const member = `${owner}.${name}`;
+    const kind = MEMBERS.get(member);
+    if (kind !== undefined && isCalled) return { name: `${member}()`, kind };
+    if (kind !== undefined && next === '.') return { name: member, kind };
+
     if (name === 'Date' && owner === null) {
       if (this.#text(index - 1) !== 'new') {
         return next === '(' ? { name: 'Date()', kind: 'clock' } : null;
       }
-      return next === '(' && this.#text(index + 2) !== ')'
-        ? null
-        : { name: 'new Date()', kind: 'clock' };
+      const hasArguments = next === '(' && this.#text(index + 2) !== ')';
+      return hasArguments ? null : { name: 'new Date()', kind: 'clock' };
     }
+
     if (!isCalled) return null;
     if (RANDOM_FUNCTION.test(name)) return { name: `${name}()`, kind: 'random' };
     const isTimer =

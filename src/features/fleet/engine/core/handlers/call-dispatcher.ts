@@ -8,9 +8,10 @@
  * - The progress of a failed callee is retained, so that it can continue if the caller repeats the
  *   call.
  */
+import type { Json, Millis } from '../../../../../core/kernel/index.ts';
 import type { Context } from '../../../../../core/ports/index.ts';
 import { laneName } from './calls.ts';
-import type { Item } from '../items.ts';
+import type { Item, ItemRecord } from '../items.ts';
 import type { Deadlines } from '../limits/deadlines.ts';
 import { ownMessageAccount } from '../limits/message-accounts.ts';
 import { inheritedPayers } from '../limits/payers.ts';
@@ -41,6 +42,8 @@ export interface CallHost extends RoutingHost {
   readonly onReservedCallEnded: (caller: Item, at: number, out: Effects) => void;
 }
 
+type CallRequest = Extract<StepRequest, { do: 'call' }>;
+
 export class CallDispatcher {
   readonly #work: CallHost;
   readonly #router: MessageRouter;
@@ -53,62 +56,27 @@ export class CallDispatcher {
   /**
    * Starts a `call` or `callAll`. The caller has sent the arguments before, with `stage` requests.
    */
-  call(
-    caller: Item,
-    request: Extract<StepRequest, { do: 'call' }>,
-    context: Context,
-    out: ColdEffects,
-  ): void {
+  call(caller: Item, request: CallRequest, context: Context, out: ColdEffects): void {
+    const work = this.#work;
     const { now } = context;
-    const {
-      at,
-      kind,
-      name,
-      type = name,
-      concurrency,
-      reserve,
-      priority = caller.record.priority,
-    } = request;
+    const { at, name, type = name, concurrency } = request;
     const operation = operationIdentity(request);
     const { correlation } = caller.record;
     // The broker (the system agent that picks a shard) passes a request on with `to`. The request
     // then keeps its original sender, so that policies apply to the agent that made it. No other
     // agent may act under its caller's name.
     const to = caller.record.agent === BROKER_AGENT ? request.to : undefined;
-    const agent = to ?? this.#work.offerers.get(type)![0]!;
+    const agent = to ?? work.offerers.get(type)![0]!;
     const list = caller.takeStaged(at);
 
-    if (!this.#work.offers(agent, type)) {
-      const error = handlerFailure(agent, type, {
-        reason: 'not-found',
-        detail: 'it no longer offers this contract',
-      });
-      // With `mayReassign`, the broker (the system agent that picks a shard) offers the request to
-      // the other shards.
-      return this.#work.endOperation(
-        caller,
-        operation,
-        { error: { ...error, fields: { mayReassign: true } } },
-        out,
-      );
-    }
-    const loop = this.#work.calls.isRecursive(caller, agent)
-      ? this.#router.countLoop(correlation, type, agent, now)
-      : null;
-    if (loop !== null) {
-      return this.#work.endOperation(
-        caller,
-        operation,
-        { error: handlerFailure(agent, type, loop) },
-        out,
-      );
-    }
-    if (list.length === 0) return this.#work.endOperation(caller, operation, {}, out);
+    const error = this.#findRefusal(caller, agent, type, now);
+    if (error !== null) return work.endOperation(caller, operation, { error }, out);
+    if (list.length === 0) return work.endOperation(caller, operation, {}, out);
 
-    this.#work.items.append(caller, { is: 'begun', ...operation }, out);
+    work.items.append(caller, { is: 'begun', ...operation }, out);
     const { source, time } =
       to === undefined
-        ? { source: this.#work.agentAddress(caller.record.agent), time: now }
+        ? { source: work.agentAddress(caller.record.agent), time: now }
         : caller.message!;
     const fields = {
       source,
@@ -118,55 +86,55 @@ export class CallDispatcher {
       approvals: [],
       ...caller.trace,
       ...pickUser(caller.record),
-      ...relayTo(caller, request.relay, this.#work),
+      ...relayTo(caller, request.relay, work),
     };
-
+    const { priority = caller.record.priority } = request;
     const payers = inheritedPayers(
       caller,
-      this.#work.queueFor(caller).agent,
-      ownMessageAccount(caller, this.#work),
+      work.queueFor(caller).agent,
+      ownMessageAccount(caller, work),
     );
+
     for (const [listIndex, staged] of list.entries()) {
-      const { index, data, id, workId } =
-        request.isRepeated === true
-          ? (staged as unknown as RepeatedCall)
-          : { index: listIndex, data: staged };
+      const { index, data, id, workId } = parseStaged(request, staged, listIndex);
       // In a repeated call, the callee may already be an open item, because its own dead letter was
       // retried first.
-      const openCallee = id === undefined ? undefined : this.#work.items.get(`${agent}/${id}`);
-      const callee =
-        openCallee ??
-        this.#work.addItem(
-          agent,
-          inPrivateThread(
-            { id: id ?? context.nextId(), type, data, ...fields, ...pickWorkId({ workId }) },
-            this.#work.contracts.get(type),
-          ),
-          now,
-          out,
-        );
+      let callee = id === undefined ? undefined : work.items.get(`${agent}/${id}`);
+      const isNew = callee === undefined;
+      if (callee === undefined) {
+        const message = {
+          id: id ?? context.nextId(),
+          type,
+          data,
+          ...fields,
+          ...pickWorkId({ workId }),
+        };
+        callee = work.addItem(agent, inPrivateThread(message, work.contracts.get(type)), now, out);
+      }
 
-      callee.record.caller =
-        kind === 'call'
-          ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
-          : { key: caller.key, at, index };
-      if (fields.relay !== undefined) announceSubAgent(this.#work, callee, fields.relay, out);
-      if (openCallee === undefined && priority !== undefined) callee.record.priority = priority;
-      if (payers !== undefined) callee.record.payers = payers;
-      addRejections(callee.record, caller.record.earlierRejections);
-      const placedWithAgent = placementAgent(this.#work.queueFor(callee).agent, type, data);
-      if (placedWithAgent !== undefined) callee.record.placedWith = placedWithAgent;
-      if (openCallee === undefined) callee.record.deferred = true;
-      else this.#work.recovery.adopt(openCallee, context, out);
-      // A callee that cannot start yet keeps its message only on disk.
-      if (openCallee === undefined && listIndex >= concurrency) callee.message = null;
-      this.#work.items.save(callee);
-      this.#work.calls.add(callee);
+      const { record } = callee;
+      record.caller = callerLink(caller, request, index);
+      if (fields.relay !== undefined) announceSubAgent(work, callee, fields.relay, out);
+      if (isNew && priority !== undefined) record.priority = priority;
+      if (payers !== undefined) record.payers = payers;
+      addRejections(record, caller.record.earlierRejections);
+      const placedWithAgent = placementAgent(work.queueFor(callee).agent, type, data);
+      if (placedWithAgent !== undefined) record.placedWith = placedWithAgent;
+
+      if (isNew) {
+        record.deferred = true;
+        // A callee that cannot start yet keeps its message only on disk.
+        if (listIndex >= concurrency) callee.message = null;
+      } else {
+        work.recovery.adopt(callee, context, out);
+      }
+      work.items.save(callee);
+      work.calls.add(callee);
     }
 
     const count = Math.min(concurrency, list.length);
-    for (let started = 0; started < count && this.#startCall(caller, operation, context, out);) {
-      started += 1;
+    for (let started = 0; started < count; started++) {
+      if (!this.#startCall(caller, operation, context, out)) break;
     }
   }
 
@@ -189,12 +157,13 @@ export class CallDispatcher {
     const firstInLane = (item: Item): Item | undefined =>
       this.#work.items.get(this.#work.queueFor(item).first(this.#work.laneFor(item)) ?? '');
     const first = firstInLane(callee);
-    const isQueuedBehind = (item: Item): Item | undefined =>
+    const queuedBehind = (item: Item): Item | undefined =>
       isQueued(item) ? firstInLane(item) : undefined;
     const awaited = (item: Item): Item[] => this.#work.requests.awaitedChildren(item);
-    if (first !== undefined && this.#work.calls.waitsFor(first, caller, isQueuedBehind, awaited)) {
+    if (first !== undefined && this.#work.calls.waitsFor(first, caller, queuedBehind, awaited)) {
       return `its message ${first.id}`;
     }
+
     const lane = this.#work.laneFor(callee);
     if (this.#work.partition === undefined || lane === callee.id) return null;
     const chain = this.#work.calls.callerChain(caller, (item) => this.#work.laneFor(item));
@@ -208,24 +177,43 @@ export class CallDispatcher {
   answerCaller(callee: Item, ending: Ending, context: Context, out: ColdEffects): void {
     const { key, at, index, reserve, name = callee.record.type } = callee.record.caller!;
     const caller = this.#work.items.get(key)!;
-    const operation: Operation = { at, kind: index === undefined ? 'call' : 'callAll', name };
+    const kind = index === undefined ? 'call' : 'callAll';
+    const operation: Operation = { at, kind, name };
+
     const { open } = this.#work.calls.get(key, at)!;
     open.delete(callee);
     if (ending.error !== undefined) this.#detachCallee(caller, callee, out);
     callee.record.caller = undefined;
+
     if (ending.error !== undefined) {
       const { earlierRejections, ...error } = ending.error;
       addRejections(caller.record, earlierRejections);
       if (earlierRejections !== undefined) this.#work.items.save(caller);
       return this.#failCall(caller, operation, error, context, out);
     }
+
     if (index !== undefined) {
       this.#work.items.append(caller, { is: 'part', at, index, value: ending.value ?? null }, out);
     }
     if (open.size > 0) return void this.#startCall(caller, operation, context, out);
+
     this.#work.calls.detach(key, at);
     if (reserve !== undefined) this.#work.onReservedCallEnded(caller, at, out);
     this.#work.endOperation(caller, operation, index === undefined ? ending : {}, out);
+  }
+
+  /** The error with which a call to `agent` ends at once, or null. Counts a recursive call. */
+  #findRefusal(caller: Item, agent: string, type: string, now: Millis): StoredError | null {
+    if (!this.#work.offers(agent, type)) {
+      const detail = 'it no longer offers this contract';
+      const error = handlerFailure(agent, type, { reason: 'not-found', detail });
+      // With `mayReassign`, the broker offers the request to the other shards.
+      return { ...error, fields: { mayReassign: true } };
+    }
+
+    if (!this.#work.calls.isRecursive(caller, agent)) return null;
+    const loop = this.#router.countLoop(caller.record.correlation, type, agent, now);
+    return loop === null ? null : handlerFailure(agent, type, loop);
   }
 
   /**
@@ -235,6 +223,7 @@ export class CallDispatcher {
   #startCall(caller: Item, operation: Operation, context: Context, out: ColdEffects): boolean {
     const callee = this.#work.calls.get(caller.key, operation.at)?.nextDeferred();
     if (callee === undefined) return true;
+
     const { record } = callee;
     const blocker = this.findBlocker(caller, callee);
     if (blocker !== null) {
@@ -243,6 +232,7 @@ export class CallDispatcher {
       this.#failCall(caller, operation, { kind: 'deadlock', message }, context, out);
       return false;
     }
+
     record.deferred = undefined;
     record.remote = this.#router.remotePartition(
       record.agent,
@@ -250,6 +240,7 @@ export class CallDispatcher {
       callee.id,
       record.placedWith,
     );
+
     const ending = this.#work.recovery.adopt(callee, context, out);
     if (ending !== undefined) {
       record.deferred = true; // so that `finish` does not look for it in a queue
@@ -285,13 +276,25 @@ export class CallDispatcher {
     if (reserve !== undefined) this.#work.onReservedCallEnded(caller, at, out);
     record.caller = undefined;
     if (record.deferred === true) return;
+
     const { leftIn = [] } = caller.record;
+    const { remote } = record;
+    const isNewPartition = remote !== undefined && !leftIn.includes(remote);
     record.owner = caller.key;
-    caller.record.leftIn =
-      record.remote === undefined || leftIn.includes(record.remote)
-        ? leftIn
-        : [...leftIn, record.remote];
+    caller.record.leftIn = isNewPartition ? [...leftIn, remote] : leftIn;
     this.#work.items.save(callee);
     this.#work.items.append(caller, { is: 'left', at, index, id }, out);
   }
+}
+
+function parseStaged({ isRepeated }: CallRequest, staged: Json, index: number): RepeatedCall {
+  return isRepeated === true ? (staged as unknown as RepeatedCall) : { index, data: staged };
+}
+
+/** What a callee stores about the call that waits for it. Only that of a `callAll` has `index`. */
+function callerLink({ key }: Item, request: CallRequest, index: number): ItemRecord['caller'] {
+  const { at, kind, name, type = name, reserve } = request;
+  if (kind !== 'call') return { key, at, index };
+  const link = name === type ? { key, at } : { key, at, name };
+  return reserve ? { ...link, reserve } : link;
 }

@@ -76,20 +76,16 @@ export class Cancellation {
     const isStop = turns.some(
       ({ record: { stoppedAt = context.now } }) => context.now - stoppedAt < STOP_GRACE_MS,
     );
+
     // A stop follows only calls, because the other messages of the input may come from shielded
     // work.
-    const count = this.cancel(
-      isStop ? items.forMessage(id) : [...items.causedBy(id)],
-      context,
-      out,
-      isStop,
-    );
+    const targets = isStop ? items.forMessage(id) : [...items.causedBy(id)];
+    const count = this.cancel(targets, context, out, isStop);
     const isOpenElsewhere = !isStop && partition?.spans.cancel(id, out) === true;
+
     if (count > 0 || isOpenElsewhere) {
-      out.audit({
-        kind: 'decision',
-        body: { message: id, cancelled: count, ...(by === undefined ? {} : { by }) },
-      });
+      const body = { message: id, cancelled: count };
+      out.audit({ kind: 'decision', body: by === undefined ? body : { ...body, by } });
     }
     return Math.max(count, Number(isOpenElsewhere));
   }
@@ -99,6 +95,7 @@ export class Cancellation {
     const work = this.#work;
     const idle: Item[] = [];
     let count = 0;
+
     // Callees are appended to the list instead of cancelled recursively, because calls can be
     // nested deeply.
     for (const item of items) {
@@ -107,6 +104,7 @@ export class Cancellation {
         if (!isStop) this.#overrideStop(item, items, out);
         continue;
       }
+
       count += 1;
       record.stoppedAt = isStop ? (record.stoppedAt ?? context.now) : undefined;
       if (isStop && record.shields !== undefined) {
@@ -120,22 +118,22 @@ export class Cancellation {
       for (const callee of work.leaveCalls(item, undefined, out)) items.push(callee);
       work.waits.clear(item, context.now, out);
       work.items.save(item);
-      const isRemote = record.remote !== undefined && record.unsent === undefined;
-      if (record.remote === undefined) work.event(item, 'cancelled', {}, out);
+
+      const { remote } = record;
+      const isRemote = remote !== undefined && record.unsent === undefined;
+      if (remote === undefined) work.event(item, 'cancelled', {}, out);
       if (record.running) {
         out.cancel(key);
       } else if (isRemote) {
-        work.partition!.streams.send(
-          record.remote!,
-          { is: 'cancel-item', key, ...(isStop && { isStop }) },
-          out,
-        );
+        const transfer = { is: 'cancel-item', key } as const;
+        work.partition!.streams.send(remote, isStop ? { ...transfer, isStop } : transfer, out);
       } else {
         work.withdraw(item, context.now, out);
         if (isStop) idle.push(item);
         else this.stopped(item, context, out);
         continue;
       }
+
       // Report the cancellation at once to the callers that await the item. Instead `end` reports
       // it, after the item has stopped, if compensations will run, another partition is waiting, or
       // shielded work may continue.
@@ -144,6 +142,7 @@ export class Cancellation {
         work.reportEnding(item, cancelledEnding(item), context, out);
       }
     }
+
     // Callees first, so that a caller sees which of them continue.
     for (const item of idle.toReversed()) this.stopped(item, context, out);
     return count;
@@ -199,9 +198,9 @@ export class Cancellation {
   /** Makes the item's caller wait for it. */
   markStopping(item: Item): void {
     const { owner } = item.record;
-    if (owner !== undefined) {
-      this.#stopping.set(owner, (this.#stopping.get(owner) ?? new Set<Item>()).add(item));
-    }
+    if (owner === undefined) return;
+    const stopping = this.#stopping.get(owner) ?? new Set<Item>();
+    this.#stopping.set(owner, stopping.add(item));
   }
 
   /**
@@ -214,13 +213,10 @@ export class Cancellation {
     const wasAwaitingApproval =
       record.log === undefined && work.approvals.isWaiting(record.agent, item.id);
     const awaitsCallees = record.stoppedAt !== undefined && this.hasStoppingCallees(item);
-    if (
-      record.run === undefined ||
-      wasAwaitingApproval ||
-      !(awaitsCallees || this.compensates(record.agent))
-    ) {
-      return this.end(item, null, context, out);
-    }
+    const hasStarted = record.run !== undefined && !wasAwaitingApproval;
+    const needsAttempt = hasStarted && (awaitsCallees || this.compensates(record.agent));
+    if (!needsAttempt) return this.end(item, null, context, out);
+
     // Queue a fresh attempt for the compensations: `from: 0` removes any retry delay.
     item.discountFailures();
     Object.assign(record, { compensating: true, awaitsCallees: true, refusal: undefined, from: 0 });
@@ -239,20 +235,23 @@ export class Cancellation {
     // The item is a callee whose caller may repeat the call.
     const isOwned =
       record.owner !== undefined || (isLocal && recovery.retained.get(item.key) !== undefined);
+    const keepsLog = isOwned && isLocal;
+
     // If the caller repeats the call, work that was compensated must start from the beginning,
     // under new idempotency keys.
-    if (isOwned && isLocal && outcome?.value === true) {
+    if (keepsLog && outcome?.value === true) {
       recovery.restart(item, context.nextId(), out);
     }
+
     // For a repeated call, retain the progress of a local callee, or the reported result of a
     // remote one.
-    const keepsLog = isOwned && isLocal;
     if (keepsLog) {
       const { compensating: _, ...progress } = pickProgress(record);
       recovery.retain(item, { progress }, out);
     } else if (isOwned && outcome?.value !== undefined) {
       recovery.retain(item, { ending: outcome }, out);
     }
+
     work.remove(item, keepsLog, context.now, out);
     work.reportEnding(item, cancelledEnding(item), context, out);
   }
@@ -263,10 +262,12 @@ export class Cancellation {
    */
   removed(item: Item): void {
     const { owner } = item.record;
-    const stopping = owner === undefined ? undefined : this.#stopping.get(owner);
+    if (owner === undefined) return;
+    const stopping = this.#stopping.get(owner);
     if (stopping?.delete(item) !== true || stopping.size > 0) return;
-    this.#stopping.delete(owner!);
-    const caller = this.#work.items.get(owner!);
+
+    this.#stopping.delete(owner);
+    const caller = this.#work.items.get(owner);
     if (caller?.record.awaitsCallees === true) this.#work.wake(caller);
   }
 

@@ -63,29 +63,26 @@ export class MessageRequests {
     if (request.is === 'signal' && request.userField !== undefined) {
       out.put(USER_TABLE, signalFieldKey(request.name, request.userField), true);
     }
+
     const found = this.#find(searchFor(item, request));
     if (found.id !== undefined || partition === undefined || partition.layout.count === 1) {
       return this.#conclude(item, operation, request, found, undefined, context, out);
     }
-    const others = Array.from({ length: partition.layout.count }, (_, number) => number).filter(
-      (one) => one !== partition.number,
-    );
-    // Ask the partition that the id names first, because the message is most likely open there.
-    const home =
-      request.target.id === undefined
-        ? undefined
-        : others.find((one) => one === homePartition(request.target.id!));
-    const [first, rest] =
-      home === undefined ? [others, []] : [[home], others.filter((one) => one !== home)];
+
+    const all = Array.from({ length: partition.layout.count }, (_, number) => number);
+    const others = all.filter((number) => number !== partition.number);
     items.append(item, { is: 'begun', ...operationIdentity(operation) }, out);
-    this.#ask(
-      item,
-      { ...operationIdentity(operation), until: null, request },
-      context.nextId(),
-      first,
-      rest,
-      out,
-    );
+    const wait = { ...operationIdentity(operation), until: null, request };
+
+    // Ask the partition that the id names first, because the message is most likely open there.
+    const { id } = request.target;
+    const home = id === undefined ? undefined : homePartition(id);
+    if (home !== undefined && others.includes(home)) {
+      const rest = others.filter((number) => number !== home);
+      this.#ask(item, wait, context.nextId(), [home], rest, out);
+    } else {
+      this.#ask(item, wait, context.nextId(), others, [], out);
+    }
   }
 
   /** Call after loading. Repeats the reads of results, which are not durable. */
@@ -101,11 +98,10 @@ export class MessageRequests {
 
   /** The open children whose results the item waits for. */
   awaitedChildren({ key }: Item): Item[] {
-    return this.#work.waits
-      .of(key)
-      .flatMap(({ request }) =>
-        request?.is === 'result' ? (this.#openChild(request.id) ?? []) : [],
-      );
+    return this.#work.waits.of(key).flatMap(({ request }) => {
+      if (request?.is !== 'result') return [];
+      return this.#openChild(request.id) ?? [];
+    });
   }
 
   /**
@@ -116,15 +112,12 @@ export class MessageRequests {
    */
   childEnded({ id, record }: Item, ending: Ending, isRetried: boolean, out: ColdEffects): void {
     const { partition } = this.#work;
-    const { agent, parent } = record;
-    if (partition === undefined || homePartition(id) === partition.number) {
-      this.#answerParent(parent!, id, ending, out);
+    const parent = record.parent!;
+    const home = homePartition(id);
+    if (partition === undefined || home === partition.number) {
+      this.#answerParent(parent, id, ending, out);
     } else if (isRetried) {
-      partition.streams.send(
-        homePartition(id),
-        { is: 'result', id, agent, parent: parent!, ending },
-        out,
-      );
+      partition.streams.send(home, { is: 'result', id, agent: record.agent, parent, ending }, out);
     }
   }
 
@@ -134,33 +127,31 @@ export class MessageRequests {
     const request = this.#work.waits.of(parentKey).find((wait) => wait.at === Number(at))?.request;
     // The child may be open again, because its dead letter was retried.
     if (request?.is !== 'result' || this.#openChild(request.id) !== undefined) return;
+
     const result = records
       .map(({ value }) => recordValue(RESULT_TABLE, value))
       .find(({ isOffered }) => isOffered);
-    const missing = {
-      kind: 'failed',
-      reason: 'not-found',
-      message: `the result of ${request.id} has expired or was erased`,
-    } as const;
-    const error = result === undefined ? missing : result.error;
-    this.#answerParent(
-      parentKey,
-      request.id,
-      error === undefined ? { value: result!.value ?? null } : { error },
-      out,
-    );
+    let ending: Ending;
+    if (result === undefined) {
+      const message = `the result of ${request.id} has expired or was erased`;
+      ending = { error: { kind: 'failed', reason: 'not-found', message } };
+    } else if (result.error === undefined) {
+      ending = { value: result.value ?? null };
+    } else {
+      ending = { error: result.error };
+    }
+    this.#answerParent(parentKey, request.id, ending, out);
   }
 
   /** Applies a transfer from the partition `from`. */
   receive(transfer: RequestTransfer, from: number, context: Context, out: ColdEffects): void {
     const { partition, archive } = this.#work;
     switch (transfer.is) {
-      case 'find':
-        return partition!.streams.send(
-          from,
-          { is: 'found', key: transfer.key, token: transfer.token, ...this.#find(transfer) },
-          out,
-        );
+      case 'find': {
+        const { key, token } = transfer;
+        const found = this.#find(transfer);
+        return partition!.streams.send(from, { is: 'found', key, token, ...found }, out);
+      }
       case 'found':
         return this.#receiveAnswer(transfer, from, context, out);
       case 'signal-sent':
@@ -178,17 +169,15 @@ export class MessageRequests {
     const work = this.#work;
     const child = this.#openChild(id);
     const blocker = child === undefined ? null : work.findBlocker(parent, child);
-    if (blocker !== null) {
-      const { agent, type } = child!.record;
+    if (child !== undefined && blocker !== null) {
+      const { agent, type } = child.record;
       const message = `waiting for the ${type} that ${parent.record.agent} started would deadlock: ${agent} handles its ordering key in order, and ${blocker} waits for this handler; use another key, or do not wait for it`;
       return work.endOperation(parent, operation, { error: { kind: 'deadlock', message } }, out);
     }
-    work.items.append(parent, { is: 'begun', ...operationIdentity(operation) }, out);
-    work.waits.store(
-      parent,
-      { ...operationIdentity(operation), until: null, request: { is: 'result', id } },
-      out,
-    );
+
+    const identity = operationIdentity(operation);
+    work.items.append(parent, { is: 'begun', ...identity }, out);
+    work.waits.store(parent, { ...identity, until: null, request: { is: 'result', id } }, out);
     if (child === undefined) return readResult(parent, operation.at, id, out);
     linkToParent(child, parent, work.items);
   }
@@ -204,16 +193,13 @@ export class MessageRequests {
     const work = this.#work;
     // A failure stays held, because a retry of the child's dead letter replaces it.
     const isFinal = ending.error === undefined || ending.error.kind === 'cancelled';
-    for (const wait of work.waits
+    const waits = work.waits
       .of(key)
-      .filter(({ request }) => request?.is === 'result' && request.id === id)) {
+      .filter(({ request }) => request?.is === 'result' && request.id === id);
+    for (const wait of waits) {
       work.waits.remove(key, wait, out);
-      work.endOperation(
-        work.items.get(key)!,
-        wait,
-        isFinal ? { ...ending, child: id } : ending,
-        out,
-      );
+      const answer = isFinal ? { ...ending, child: id } : ending;
+      work.endOperation(work.items.get(key)!, wait, answer, out);
       if (isFinal) work.archive.release(id, out);
     }
   }
@@ -225,10 +211,11 @@ export class MessageRequests {
   #find({ target, sender }: Search): Found {
     const { partition, waits, items } = this.#work;
     const id = candidateIds(target, partition?.layout.count ?? 1).find(
-      (one) => partition?.spans.isBranch(one) !== true && waits.isOpen(one),
+      (candidate) => partition?.spans.isBranch(candidate) !== true && waits.isOpen(candidate),
     );
     if (id === undefined) return {};
     if (sender === undefined) return { id };
+
     const records = [...items.causedBy(id)].map(({ record }) => record);
     const users = [
       partition?.spans.userOf(id),
@@ -238,6 +225,7 @@ export class MessageRequests {
       id,
       refusal: { kind: 'failed', reason, message },
     });
+
     // The data is stored with the message that receives it, where the erasure of another user would
     // not find it.
     if (sender.user !== undefined && !users.includes(sender.user)) {
@@ -246,20 +234,20 @@ export class MessageRequests {
         `a user's message can signal only messages of the same user, and ${id} is not one`,
       );
     }
+
     // If only other partitions work on the input, any agent may be the receiver.
-    const barred =
-      records.length === 0
-        ? sender.barred[0]
-        : sender.barred.find((one) => records.some(({ agent }) => agent === one));
+    const mayReceive = (name: string): boolean =>
+      records.length === 0 || records.some(({ agent }) => agent === name);
+    const barred = sender.barred.find(mayReceive);
     if (barred !== undefined) {
       return refuse(
         'denied',
         `a policy forbids this signal to ${barred}, or requires an approval, which a signal cannot wait for`,
       );
     }
-    return waits.isFull(id)
-      ? refuse('overloaded', `message ${id} has too many signals that no handler has taken yet`)
-      : { id };
+
+    if (!waits.isFull(id)) return { id };
+    return refuse('overloaded', `message ${id} has too many signals that no handler has taken yet`);
   }
 
   /**
@@ -291,10 +279,13 @@ export class MessageRequests {
     const { waits, items } = this.#work;
     const wait = waits.of(answer.key).find(({ search }) => search?.token === answer.token);
     if (wait === undefined) return; // another partition has answered, or the sender has ended
+
     const item = items.get(answer.key)!;
     const search = wait.search!;
     waits.remove(item.key, wait, out);
-    if (answer.id !== undefined || (search.pending === 1 && search.rest.length === 0)) {
+
+    const isLastAnswer = search.pending === 1 && search.rest.length === 0;
+    if (answer.id !== undefined || isLastAnswer) {
       this.#conclude(item, wait, wait.request as Delivery, answer, from, context, out);
     } else if (search.pending > 1) {
       waits.store(item, { ...wait, search: { ...search, pending: search.pending - 1 } }, out);
@@ -318,28 +309,21 @@ export class MessageRequests {
   ): void {
     const work = this.#work;
     const by = `agent ${item.record.agent}`;
-    work.endOperation(
-      item,
-      operation,
-      refusal === undefined ? { value: id !== undefined } : { error: refusal },
-      out,
-    );
+    const ending = refusal === undefined ? { value: id !== undefined } : { error: refusal };
+    work.endOperation(item, operation, ending, out);
     if (id === undefined || refusal !== undefined) return;
+
+    if (request.is === 'cancel') {
+      if (remote === undefined) work.cancellation.cancelInput(id, context, out, by);
+      else work.partition!.streams.send(remote, { is: 'cancel', id }, out);
+      return;
+    }
+
+    const { name, data } = request;
     const { user } = item.record;
-    if (request.is === 'signal' && user !== undefined) {
-      traceUser(user, 'sent', sentSignalName(id, request.data), out);
-    }
-    if (remote !== undefined) {
-      const transfer =
-        request.is === 'cancel'
-          ? null
-          : ({ is: 'signal-sent', id, name: request.name, data: request.data, by } as const);
-      work.partition!.streams.send(remote, transfer ?? { is: 'cancel', id }, out);
-    } else if (request.is === 'cancel') {
-      work.cancellation.cancelInput(id, context, out, by);
-    } else {
-      this.#signal(id, request.name, request.data, by, out);
-    }
+    if (user !== undefined) traceUser(user, 'sent', sentSignalName(id, data), out);
+    if (remote === undefined) this.#signal(id, name, data, by, out);
+    else work.partition!.streams.send(remote, { is: 'signal-sent', id, name, data, by }, out);
   }
 
   /**
@@ -356,10 +340,8 @@ export class MessageRequests {
 
 function searchFor({ record: { user } }: Item, request: Delivery): Search {
   if (request.is === 'cancel') return { target: request.target };
-  return {
-    target: request.target,
-    sender: { barred: request.barred, ...(user === undefined ? {} : { user: userHash(user) }) },
-  };
+  const { target, barred } = request;
+  return { target, sender: user === undefined ? { barred } : { barred, user: userHash(user) } };
 }
 
 /**
@@ -367,14 +349,14 @@ function searchFor({ record: { user } }: Item, request: Delivery): Search {
  * message has entered.
  */
 function candidateIds({ id, stem, userStem }: MessageTarget, partitions: number): Id[] {
-  const complete = (start: string | undefined): Id[] =>
-    start === undefined
-      ? []
-      : Array.from(
-          { length: partitions },
-          (_, one) => (start + one.toString(16).padStart(2, '0')) as Id,
-        );
-  return [...(id === undefined ? [] : [id]), ...complete(userStem), ...complete(stem)];
+  const ids = id === undefined ? [] : [id];
+  for (const start of [userStem, stem]) {
+    if (start === undefined) continue;
+    for (let number = 0; number < partitions; number++) {
+      ids.push((start + number.toString(16).padStart(2, '0')) as Id);
+    }
+  }
+  return ids;
 }
 
 function homePartition(id: Id): number {

@@ -167,6 +167,7 @@ export class Waits {
     const offset = ahead < CLOCK_NOISE_MS ? 0 : ahead;
     if (offset > 0) out.timer(CLOCK_TIMER, now + CLOCK_CHECK_MS);
     if (Math.abs(offset - this.clockOffset) < CLOCK_NOISE_MS) return;
+
     this.clockOffset = offset;
     for (const [key, waits] of this.#waits) {
       for (const wait of waits) if (wait.isDate === true) this.#setTimer(key, wait, out);
@@ -198,30 +199,23 @@ export class Waits {
       this.#indexedContracts.add(name);
       out.put(USER_TABLE, signalFieldKey(name, userField), true);
     }
+
     const operation = operationIdentity(request);
     const until = date ?? request.until ?? (ms === null ? null : now + ms);
-    const signal =
-      kind === 'signal'
-        ? (this.take(item.id, name, out) ?? this.take(item.record.correlation, name, out))
-        : null;
-    if (signal !== null) {
-      return this.#receive(item, { ...operation, until }, signal.id, signal.data, out);
+    if (kind === 'signal') {
+      const signal = this.take(item.id, name, out) ?? this.take(item.record.correlation, name, out);
+      if (signal !== null) {
+        return this.#receive(item, { ...operation, until }, signal.id, signal.data, out);
+      }
     }
-    this.#items.append(
-      item,
-      { is: 'begun', ...operation, ...(until === null || date !== undefined ? {} : { until }) },
-      out,
-    );
-    this.store(
-      item,
-      {
-        ...operation,
-        until,
-        ...(date === undefined ? {} : { isDate: true }),
-        ...(rank === undefined ? {} : { rank }),
-      },
-      out,
-    );
+
+    const deadline = until === null || date !== undefined ? {} : { until };
+    this.#items.append(item, { is: 'begun', ...operation, ...deadline }, out);
+
+    let wait: Wait = { ...operation, until };
+    if (date !== undefined) wait = { ...wait, isDate: true };
+    if (rank !== undefined) wait = { ...wait, rank };
+    this.store(item, wait, out);
     if (kind === 'signal') this.#remote?.want(item.record.correlation, name, out);
   }
 
@@ -242,17 +236,10 @@ export class Waits {
     error: StoredError | undefined,
     out: Effects,
   ): void {
-    this.#items.append(
-      item,
-      {
-        is: 'paused',
-        ...operationIdentity(operation),
-        until,
-        ...(error === undefined ? {} : { error }),
-      },
-      out,
-    );
-    this.store(item, { ...operationIdentity(operation), until, isPause: true }, out);
+    const identity = operationIdentity(operation);
+    const entry = { is: 'paused', ...identity, until } as const;
+    this.#items.append(item, error === undefined ? entry : { ...entry, error }, out);
+    this.store(item, { ...identity, until, isPause: true }, out);
   }
 
   /** Pauses an operation until `admitWaiting` finds that it fits into the budgets. */
@@ -262,18 +249,13 @@ export class Waits {
     out: Effects,
   ): void {
     const { reserve, ceiling } = operation;
-    this.#items.append(item, { is: 'paused', ...operationIdentity(operation) }, out);
-    this.store(
-      item,
-      {
-        ...operationIdentity(operation),
-        until: null,
-        isPause: true,
-        ...(reserve && { reserve }),
-        ...(ceiling && { ceiling }),
-      },
-      out,
-    );
+    const identity = operationIdentity(operation);
+    this.#items.append(item, { is: 'paused', ...identity }, out);
+
+    let wait: Wait = { ...identity, until: null, isPause: true };
+    if (reserve) wait = { ...wait, reserve };
+    if (ceiling) wait = { ...wait, ceiling };
+    this.store(item, wait, out);
   }
 
   isOverBudget({ key }: Item): boolean {
@@ -312,21 +294,15 @@ export class Waits {
       if (isReturned) this.#options.onDropped([{ id, name }], out);
       return 'not-open';
     }
-    const buffered = this.#bufferedSignals.get(id) ?? [];
     if (this.isFull(id) && !isReturned) return 'full';
-    // Returned signals have their own, negative range of numbers. Continue the numbering in the
-    // signal's range.
-    const last = isReturned
-      ? (buffered.findLast(({ number }) => number < RETURNED_SIGNAL_BASE / 2)?.number ??
-        RETURNED_SIGNAL_BASE)
-      : Math.max(0, buffered.at(-1)?.number ?? 0);
+
+    const number = lastSignalNumber(this.#bufferedSignals.get(id) ?? [], isReturned) + 1;
+    let signal: Signal = { id, number, name, data };
     const [item] = this.#items.causedBy(id);
-    const receiver = item && {
-      agent: item.record.agent,
-      type: item.record.type,
-      correlation: item.record.correlation,
-    };
-    const signal = { id, number: last + 1, name, data, ...(receiver && { receiver }) };
+    if (item !== undefined) {
+      const { agent, type, correlation } = item.record;
+      signal = { ...signal, receiver: { agent, type, correlation } };
+    }
     this.#bufferSignal(signal);
     out.put(SIGNAL_TABLE, signalKey(signal), signal);
     return 'taken';
@@ -351,16 +327,7 @@ export class Waits {
    */
   deliver(id: string, name: string, data: Json, out: Effects): boolean {
     for (const item of this.#items.causedBy(id)) {
-      let wait: Wait | undefined;
-      for (const one of this.#waits.get(item.key) ?? []) {
-        if (
-          one.kind === 'signal' &&
-          (wait === undefined || (one.rank ?? 0) > (wait.rank ?? 0)) &&
-          matchesSignal(name, one.name)
-        ) {
-          wait = one;
-        }
-      }
+      const wait = findSignalWait(this.of(item.key), name);
       if (wait === undefined) continue;
       this.remove(item.key, wait, out);
       this.#receive(item, wait, id, data, out);
@@ -372,7 +339,7 @@ export class Waits {
   /** Removes and returns the oldest buffered signal that matches a wait for `name`. */
   take(id: string, name: string, out: Effects): Signal | null {
     const buffered = this.#bufferedSignals.get(id) ?? [];
-    const index = buffered.findIndex((one) => matchesSignal(one.name, name));
+    const index = buffered.findIndex((signal) => matchesSignal(signal.name, name));
     if (index < 0) return null;
     const signal = buffered.splice(index, 1)[0]!;
     if (buffered.length === 0) this.#bufferedSignals.delete(id);
@@ -411,19 +378,11 @@ export class Waits {
   }
 
   describeWaits({ key }: Item): MessageWait[] {
-    return (this.#waits.get(key) ?? []).map((wait) => ({
-      kind:
-        wait.isPause === true
-          ? isForBudget(wait)
-            ? 'budget'
-            : 'retry'
-          : wait.kind === 'sleep' || wait.kind === 'call'
-            ? wait.kind
-            : 'signal',
-      name: wait.name,
-      until:
-        wait.until === null || wait.isDate === true ? wait.until : wait.until - this.clockOffset,
-    }));
+    return this.of(key).map((wait) => {
+      const { name, until, isDate } = wait;
+      const wallTime = until === null || isDate === true ? until : until - this.clockOffset;
+      return { kind: waitKind(wait), name, until: wallTime };
+    });
   }
 
   /**
@@ -433,23 +392,26 @@ export class Waits {
   fire(timer: string, now: Millis, out: Effects): Item | null {
     if (timer.startsWith(SIGNAL_TIMER)) this.#dropSignals(timer.slice(SIGNAL_TIMER.length), out);
     if (!timer.startsWith(WAIT_TIMER)) return null;
+
     const split = timer.lastIndexOf('/');
     const key = timer.slice(WAIT_TIMER.length, split);
     const at = Number(timer.slice(split + 1));
     const item = this.#items.get(key);
-    const wait = this.#waits.get(key)?.find((one) => one.at === at);
+    const wait = this.#waits.get(key)?.find((open) => open.at === at);
     if (item === undefined || wait === undefined) return null;
+
     if (wait.isDate === true && wait.until! + this.clockOffset > now) {
       this.#setTimer(key, wait, out);
       return null;
     }
+
     this.remove(key, wait, out);
-    if (wait.isPause === true) item.record.isRetryDue = true;
-    this.#options.append(
-      item,
-      wait.isPause === true ? { is: 'due', at } : { is: 'ended', ...operationIdentity(wait) },
-      out,
-    );
+    if (wait.isPause === true) {
+      item.record.isRetryDue = true;
+      this.#options.append(item, { is: 'due', at }, out);
+    } else {
+      this.#options.append(item, { is: 'ended', ...operationIdentity(wait) }, out);
+    }
     return item;
   }
 
@@ -484,18 +446,15 @@ export class Waits {
     else waits.push(wait);
     if (wait.until !== null) this.#setTimer(itemKey, wait, out);
     if (!isForBudget(wait)) return;
+
     const agent = itemAgent(itemKey);
-    this.#overBudget.set(
-      agent,
-      (this.#overBudget.get(agent) ?? new Map<Wait, string>()).set(wait, itemKey),
-    );
+    const overBudget = this.#overBudget.get(agent) ?? new Map<Wait, string>();
+    this.#overBudget.set(agent, overBudget.set(wait, itemKey));
   }
 
   #setTimer(itemKey: string, wait: Wait, out: Effects): void {
-    out.timer(
-      WAIT_TIMER + waitKey(itemKey, wait),
-      wait.until! + (wait.isDate === true ? this.clockOffset : 0),
-    );
+    const offset = wait.isDate === true ? this.clockOffset : 0;
+    out.timer(WAIT_TIMER + waitKey(itemKey, wait), wait.until! + offset);
   }
 
   #receive(item: Item, wait: Wait, sentTo: string, value: Json, out: Effects): void {
@@ -527,24 +486,41 @@ export class Waits {
     if (buffered === undefined) {
       this.#bufferedSignals.set(signal.id, [signal]);
     } else {
-      buffered.splice(
-        buffered.findLastIndex(({ number }) => number < signal.number) + 1,
-        0,
-        signal,
-      );
+      const previous = buffered.findLastIndex(({ number }) => number < signal.number);
+      buffered.splice(previous + 1, 0, signal);
     }
   }
 
   #dropSignals(id: string, out: Effects): void {
-    if (
+    const mayBeRead =
       this.#items.hasCausedBy(id) ||
       this.#remote?.isOpen(id) === true ||
-      this.#options.hasDeadLetterFor(id)
-    ) {
-      return;
-    }
-    this.#options.onDropped(this.takeAll(id, out), out);
+      this.#options.hasDeadLetterFor(id);
+    if (!mayBeRead) this.#options.onDropped(this.takeAll(id, out), out);
   }
+}
+
+/** Of the waits for this signal, the oldest one with the highest rank. */
+function findSignalWait(waits: readonly Wait[], name: string): Wait | undefined {
+  let best: Wait | undefined;
+  for (const wait of waits) {
+    const outranks = best === undefined || (wait.rank ?? 0) > (best.rank ?? 0);
+    if (wait.kind === 'signal' && outranks && matchesSignal(name, wait.name)) best = wait;
+  }
+  return best;
+}
+
+/** Returned signals have their own, negative range of numbers. This is the last in one range. */
+function lastSignalNumber(buffered: readonly Signal[], isReturned: boolean): number {
+  if (!isReturned) return Math.max(0, buffered.at(-1)?.number ?? 0);
+  const lastReturned = buffered.findLast(({ number }) => number < RETURNED_SIGNAL_BASE / 2);
+  return lastReturned?.number ?? RETURNED_SIGNAL_BASE;
+}
+
+function waitKind(wait: Wait): MessageWait['kind'] {
+  if (isForBudget(wait)) return 'budget';
+  if (wait.isPause === true) return 'retry';
+  return wait.kind === 'sleep' || wait.kind === 'call' ? wait.kind : 'signal';
 }
 
 function isForBudget({ isPause, until }: Wait): boolean {

@@ -150,8 +150,12 @@ export class AgentQueue {
 
   /** When to call `begin` again even if nothing happens, or 0 if there is no need. */
   wakesAt(now: number): number {
-    const until = Math.max(this.#limitedUntil, this.#ready.size > 0 ? this.breaker.waitsUntil : 0);
-    return this.pausedUntil(now) || (until > now ? until : 0);
+    const pausedUntil = this.pausedUntil(now);
+    if (pausedUntil !== 0) return pausedUntil;
+
+    const probeAt = this.#ready.size > 0 ? this.breaker.waitsUntil : 0;
+    const until = Math.max(this.#limitedUntil, probeAt);
+    return until > now ? until : 0;
   }
 
   /**
@@ -191,18 +195,19 @@ export class AgentQueue {
     if (hasPermit !== undefined && !isHeldBack && this.#compensations.size === 0) {
       this.#withdrawLimited(now, hasPermit);
     }
+
     const continuing =
       this.#compensations.size > 0 || isHeldBack ? this.#compensations : this.#resumed;
     if (continuing.size > 0) {
       return this.admit(continuing.first, now, true) ? continuing.shift() : null;
     }
+
     if (isHeldBack || this.#ready.size === 0 || !this.#hasSlot(now, false)) return null;
-    // Whether some ready item has not failed yet.
-    const hasUntried = this.#ready.size > this.#failures.size;
-    const permit = this.breaker.admit(hasUntried, now);
+    const permit = this.breaker.admit(this.#hasUntried, now);
     if (permit === null) return null;
     const key = this.#nextReady();
     if (!this.#takeLimits(key, permit, now, false)) return null;
+
     this.#ready.delete(key);
     this.#failures.delete(key);
     this.#permits.set(key, permit);
@@ -223,12 +228,10 @@ export class AgentQueue {
    * backoff.
    */
   end(key: string, health: RunHealth, now: number): void {
-    this.breaker.end(
-      this.#permits.get(key)!,
-      health === 'worked' || health === 'failed' ? health === 'worked' : null,
-      now,
-    );
+    const isConclusive = health === 'worked' || health === 'failed';
+    this.breaker.end(this.#permits.get(key)!, isConclusive ? health === 'worked' : null, now);
     this.#permits.delete(key);
+
     if (this.#haltedMs === 0) this.#pausedUntil = 0;
     if (health !== 'halted') {
       this.#haltedMs = 0;
@@ -271,33 +274,32 @@ export class AgentQueue {
     // The items of a shard with instances ask even while all slots are taken, so that the next slot
     // goes to the best of them.
     const spare = Number(this.agent.instances !== undefined);
-    for (
-      let checked = '';
-      this.#resumed.size + this.#ready.size > 0 &&
-      this.#hasSlot(now, this.#resumed.size > 0, spare);
-    ) {
-      // Requesting a per-key permit can put another item, which already has one, ahead of this
-      // item. So check the head of the queue again, until it stays the same.
-      const key = this.#resumed.size > 0 ? this.#resumed.first : this.#nextReady();
+
+    // Requesting a per-key permit can put another item, which already has one, ahead of this item.
+    // So check the head of the queue again, until it stays the same.
+    let checked = '';
+    while (this.#resumed.size + this.#ready.size > 0) {
+      const isResumed = this.#resumed.size > 0;
+      if (!this.#hasSlot(now, isResumed, spare)) return;
+      const key = isResumed ? this.#resumed.first : this.#nextReady();
       if (key === checked) return;
       if (hasPermit(key)) checked = key;
       else this.withdraw(key);
     }
   }
 
+  /** Whether some ready item has not failed yet. */
+  get #hasUntried(): boolean {
+    return this.#ready.size > this.#failures.size;
+  }
+
   #nextReady(): string {
-    return this.breaker.isOpen
-      ? this.#chooseProbe(this.#ready.size > this.#failures.size)
-      : this.#ready.first;
+    return this.breaker.isOpen ? this.#chooseProbe() : this.#ready.first;
   }
 
   #hasSlot(now: number, isResumed: boolean, spare = 0): boolean {
-    if (
-      this.running >= (this.#haltedMs > 0 ? 1 : this.agent.concurrency + spare) ||
-      this.pausedUntil(now) > 0
-    ) {
-      return false;
-    }
+    const slots = this.isHalted ? 1 : this.agent.concurrency + spare;
+    if (this.running >= slots || this.pausedUntil(now) > 0) return false;
     return isResumed || now >= this.#limitedUntil;
   }
 
@@ -306,18 +308,15 @@ export class AgentQueue {
    * returned.
    */
   #takeLimits(key: string, permit: number, now: number, isResumed: boolean): boolean {
+    const priority = this.#priorities.get(key) ?? 0;
     const isAllowedByNode =
-      this.#shared?.take(
-        this.agent,
-        this.running,
-        isResumed,
-        now,
-        this.#priorities.get(key) ?? 0,
-      ) !== false;
+      this.#shared?.take(this.agent, this.running, isResumed, now, priority) !== false;
     this.#isLimitedByNode = !isAllowedByNode;
+
     const waitMs = !isAllowedByNode || isResumed ? 0 : (this.rate?.take(now) ?? 0);
     if (waitMs > 0) this.#limitedUntil = now + waitMs;
     if (isAllowedByNode && waitMs === 0) return true;
+
     this.breaker.end(permit, null, now);
     return false;
   }
@@ -327,8 +326,9 @@ export class AgentQueue {
    * failed yet, which is least likely to share the cause of the failures. Otherwise it takes the
    * item with the fewest failures.
    */
-  #chooseProbe(hasUntried: boolean): string {
-    if (hasUntried) return this.#ready.findLast((key) => !this.#failures.has(key));
+  #chooseProbe(): string {
+    if (this.#hasUntried) return this.#ready.findLast((key) => !this.#failures.has(key));
+
     let best = '';
     let least = Infinity;
     for (const [key, failures] of this.#failures) {
@@ -346,9 +346,11 @@ export class AgentQueue {
     if (key !== undefined) this.#priorities.delete(key);
     const keys = this.#lanes.get(lane)!;
     if (key !== undefined && key !== keys[0]) return void keys.splice(keys.indexOf(key), 1);
+
     keys.shift();
-    if (keys.length === 0) this.#lanes.delete(lane);
-    else if (!this.isRunning(keys[0]!)) this.#ready.push(keys[0]!);
+    const next = keys[0];
+    if (next === undefined) this.#lanes.delete(lane);
+    else if (!this.isRunning(next)) this.#ready.push(next);
   }
 }
 
@@ -376,15 +378,15 @@ class KeyQueue {
   push(key: string): void {
     const priorities = this.#priorities;
     if (priorities.size === 0) return void this.#keys.push(key);
+
+    const priority = priorities.get(key) ?? 0;
     let low = this.#head;
     let high = this.#keys.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((priorities.get(this.#keys[middle]!) ?? 0) >= (priorities.get(key) ?? 0)) {
-        low = middle + 1;
-      } else {
-        high = middle;
-      }
+      const middlePriority = priorities.get(this.#keys[middle]!) ?? 0;
+      if (middlePriority >= priority) low = middle + 1;
+      else high = middle;
     }
     this.#keys.splice(low, 0, key);
   }
