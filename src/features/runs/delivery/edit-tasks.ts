@@ -54,6 +54,7 @@ export async function addTask(
     const before = await site.read();
     if (!before.ok) return before;
     const ids = before.value.view.tasks.map(({ spec }) => spec.id);
+
     const parsed = taskFromFields(
       { id: task.id, title, text, needs, claims, capabilities },
       ids,
@@ -70,6 +71,7 @@ export async function addTask(
         next: 'correct it and add it again',
       });
     }
+
     const spec = parsed.tasks[0]!;
     // Keep the given id, which the parser would rename if it is taken.
     const request = toAddTaskRequest(run, by, { ...spec, id: task.id || spec.id });
@@ -88,14 +90,16 @@ export async function addTask(
         ...nextStep('show-run', run),
       });
     }
+
     const added = await enqueue(site, [request], options);
     if (added.ok) return { ok: true, value: added.value[0]! };
+
     const after = await site.read();
-    const existing = after.ok
-      ? after.value.view.tasks.find((one) => one.spec.id === request.task)
-      : undefined;
-    if (matchesRequest(request, existing)) return { ok: true, value: existing! };
-    if (task.id || existing === undefined) return added;
+    if (!after.ok) return added;
+    const existing = after.value.view.tasks.find((record) => record.spec.id === request.task);
+    if (existing === undefined) return added;
+    if (matchesRequest(request, existing)) return { ok: true, value: existing };
+    if (task.id) return added;
     // The id was derived by the parser, and another caller took it in the meantime. Loop to derive
     // a new one.
   }
@@ -111,10 +115,12 @@ export async function addTasks(
   if (!before.ok) return before;
   const ids = new Set(before.value.view.tasks.map(({ spec }) => spec.id));
   const { directory } = before.value.view.run.spec;
+
   const { readAs = [], columns = {}, statuses = {} } = options;
   const source = { cwd: process.cwd(), tasksFile: file, messages: [], readAs, columns, statuses };
   const read = await readTasks(source, [...ids], directory);
   if (!read.ok) return read;
+
   const by = await resolvePersonName(site.repository, options.by);
   const { specs, notes } = withFreeIds(
     sortByDependencies(read.value.list),
@@ -133,6 +139,7 @@ export async function addTasks(
       next: 'correct the file, or give it to a new run',
     });
   }
+
   const added = await enqueue(site, requests, options);
   if (!added.ok) return added;
   const skipped = specs.map(({ id }) => id).filter((id) => ids.has(id));
@@ -150,12 +157,14 @@ export async function cancelTask(
   options: TaskEditOptions,
 ): Edited {
   const by = await resolvePersonName(site.repository, options.by);
-  for (let tries = 0, failure = ''; ; tries++) {
+  let failure = '';
+  for (let tries = 0; ; tries++) {
     const read = await site.read();
     if (!read.ok) return read;
     const { view, live } = read.value;
     const task = view.tasks.find(({ spec }) => spec.id === id);
     if (tries > 0 && task?.cancelledBy === by) return { ok: true, value: task };
+
     const why =
       task === undefined ? `run ${run} has no task ${id}` : whyNotCancelled(view.run, task);
     if (why !== null) return refuse({ kind: 'refused', what: why, ...nextStep('show-run', run) });
@@ -173,6 +182,7 @@ export async function cancelTask(
         ...nextStep('show-run', run),
       });
     }
+
     if (tries > 0) await sleep(POLL_MS);
     failure = (await send(site, 'cancel-task', { run, task: id, by })) ?? '';
   }
@@ -190,7 +200,12 @@ async function enqueue(
   requests: readonly work.AddTask[],
   { wait = false }: AddTaskOptions,
 ): Promise<Outcome<work.TaskRecord[]>> {
-  for (let tries = 0, failure = '', previousMissing = Infinity, nextAt = 0; ;) {
+  let tries = 0;
+  let failure = '';
+  let previousMissing = Infinity;
+  let nextAt = 0;
+
+  for (;;) {
     const read = await site.read();
     if (!read.ok) return read;
     const { view, live } = read.value;
@@ -199,7 +214,8 @@ async function enqueue(
     const missing = requests.filter(
       (request) => !matchesRequest(request, records.get(request.task)),
     );
-    if (missing.length === 0) {
+    const [first, ...others] = missing;
+    if (first === undefined) {
       return { ok: true, value: requests.map(({ task }) => records.get(task)!) };
     }
 
@@ -220,6 +236,7 @@ async function enqueue(
     const why = whyNotAdded(view.run, view.tasks, missing);
     if (why !== null) return refused(why);
     if (!live) return refused(`run ${run} was interrupted`, nextStep('resume-run', run));
+
     const capacity = addedTaskCapacity(view.tasks);
     if (capacity < missing.length && !wait) {
       return refused(describeFullQueue(view, capacity, missing.length), {
@@ -236,23 +253,24 @@ async function enqueue(
       continue;
     }
 
-    const answer = await send(site, 'add-task', combineRequests(missing.slice(0, capacity)));
-    tries = tries + 1;
+    const combined = combineRequests(first, others.slice(0, capacity - 1));
+    const answer = await send(site, 'add-task', combined);
+    tries += 1;
     failure = answer ?? '';
     nextAt = performance.now() + (answer === '' ? PACE_MS : POLL_MS);
   }
 }
 
 /** Combines as many requests as fit into one, starting with the first. */
-function combineRequests([first, ...others]: readonly work.AddTask[]): work.AddTask {
+function combineRequests(first: work.AddTask, others: readonly work.AddTask[]): work.AddTask {
   const more: NonNullable<work.AddTask['more']> = [];
-  let bytes = jsonByteLength(first!);
+  let bytes = jsonByteLength(first);
   for (const { run: _run, by: _by, ...next } of others.slice(0, work.ADDED_AT_ONCE_MAX - 1)) {
     bytes += jsonByteLength(next) + 1;
     if (bytes > TASK_BYTES_MAX) break;
     more.push(next);
   }
-  return more.length === 0 ? first! : { ...first!, more };
+  return more.length === 0 ? first : { ...first, more };
 }
 
 function jsonByteLength(value: object): number {
@@ -285,11 +303,13 @@ function withFreeIds(
   const titles = new Map(records.map(({ spec }) => [spec.id.toLowerCase(), spec.title]));
   const idsInFile = new Set(tasks.map(({ id }) => id.toLowerCase()));
   const renamed = new Map<string, string>();
+
   const specs = tasks.map((task) => {
     const isUsedByOtherTask = (id: string): boolean =>
       titles.has(id.toLowerCase()) && titles.get(id.toLowerCase()) !== wellFormed(task.title);
     const needs = task.needs.map((need) => renamed.get(need) ?? need);
     if (!isUsedByOtherTask(task.id)) return { ...task, needs };
+
     let n = 2;
     while (isUsedByOtherTask(`${task.id}-${n}`) || idsInFile.has(`${task.id}-${n}`.toLowerCase())) {
       n += 1;
@@ -310,21 +330,18 @@ function toAddTaskRequest(
   by: string,
   { id, title, text, needs, claims, capabilities, plan }: work.TaskSpec,
 ): work.AddTask {
-  const content = {
+  const request: work.AddTask = {
+    run,
+    task: id,
+    by,
     title: wellFormed(title),
     text: wellFormed(text),
     needs,
     claims: claims.map(wellFormed),
   };
-  const planField = plan === undefined ? {} : { plan: wellFormed(plan) };
-  return {
-    run,
-    task: id,
-    by,
-    ...content,
-    ...(capabilities === undefined ? {} : { capabilities }),
-    ...planField,
-  };
+  if (capabilities !== undefined) request.capabilities = capabilities;
+  if (plan !== undefined) request.plan = wellFormed(plan);
+  return request;
 }
 
 function matchesRequest(request: work.AddTask, record: work.TaskRecord | undefined): boolean {
@@ -360,21 +377,18 @@ function whyNotAddable(
     directory: directory !== runDirectory,
   };
   const names = Object.entries(has).flatMap(([name, isSet]) => (isSet ? [name] : []));
-  return names.length === 0
-    ? null
-    : `has ${names.join(' and ')}, which a task of a live run cannot set`;
+  if (names.length === 0) return null;
+  return `has ${names.join(' and ')}, which a task of a live run cannot set`;
 }
 
 function whyTooLarge(request: work.AddTask): string | null {
   const bytes = jsonByteLength(request);
-  return bytes > TASK_BYTES_MAX
-    ? `has ${Math.ceil(bytes / 1000)} kB; the limit is ${Math.floor(TASK_BYTES_MAX / 1000)} kB`
-    : null;
+  if (bytes <= TASK_BYTES_MAX) return null;
+  return `has ${Math.ceil(bytes / 1000)} kB; the limit is ${Math.floor(TASK_BYTES_MAX / 1000)} kB`;
 }
 
 function describeFullQueue({ run }: RunView, capacity: number, wanted: number): string {
   const pending = `run ${run.spec.run} has ${ADDED_PENDING_MAX - capacity} added tasks that have not ended`;
-  return capacity <= 0
-    ? `${pending}, which is the limit`
-    : `${pending}; ${wanted} more would exceed the limit of ${ADDED_PENDING_MAX}`;
+  if (capacity <= 0) return `${pending}, which is the limit`;
+  return `${pending}; ${wanted} more would exceed the limit of ${ADDED_PENDING_MAX}`;
 }

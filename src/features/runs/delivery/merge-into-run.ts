@@ -13,6 +13,7 @@ import {
   mergeBase,
   mergeCommits,
   objectStoreOptions,
+  type ObjectOptions,
 } from '../workspace/io/repository/merge-commits.ts';
 import { resolveCommit } from '../workspace/io/repository/open.ts';
 import { keepRef } from '../workspace/io/repository/refs.ts';
@@ -74,35 +75,21 @@ export function mergeIntoRun(
         });
       }
 
-      // An earlier merge may have been given up (`open`). If the new commit contains its commit,
-      // the new merge replaces it.
-      const failed = view.tasks.findLast(
-        ({ merge, state }) => merge !== undefined && state === 'open',
-      );
-      const replaced =
-        failed !== undefined && (await contains(io, objects, commit, failed.merge!.commit))
-          ? failed
-          : undefined;
+      const replaced = await findReplacedMerge(site, objects, view, commit);
       const merged = await mergeCommits(io, objects, view.run.tip, commit);
-      const task =
-        options.task === undefined
-          ? (replaced ?? chooseResolvingTask(view, merged.ok ? [] : merged.conflicts))
-          : findTask(view, options.task);
+      const conflicts = merged.ok ? [] : merged.conflicts;
+      const named = options.task === undefined ? undefined : findTask(view, options.task);
+      const task = named ?? replaced ?? chooseResolvingTask(view, conflicts);
 
       // `replaces` asks the task to perform the merge itself, instead of in a follow-up. That
       // applies to the replaced merge task, and to a task whose work is already in the run's base
       // (`isDone`).
-      const isReplaced =
-        task === replaced ||
-        (task.state === 'open' &&
-          task.merge !== undefined &&
-          (picked ?? task.merge.pick) !== undefined);
-      const replaces = isReplaced
-        ? task.merge!.commit
-        : options.isDone === true
-          ? commit
-          : undefined;
-      const merge = { commit, ...picked, ...(replaces === undefined ? {} : { replaces }) };
+      const involvesPick = (picked ?? task.merge?.pick) !== undefined;
+      const isReplaced = task === replaced || (task.state === 'open' && involvesPick);
+      const merge: NonNullable<work.Reply['merge']> = { commit, ...picked };
+      if (isReplaced && task.merge !== undefined) merge.replaces = task.merge.commit;
+      else if (options.isDone === true) merge.replaces = commit;
+
       const reply = { run, task: task.spec.id, id, by, text: '', merge };
       const why = replyRejectionReason(view.run, view.tasks.length, task, reply);
       if (why !== null) {
@@ -128,7 +115,22 @@ export function mergeIntoRun(
 }
 
 /**
- * Chooses the task whose agent should resolve the conflicts, preferring the last landed task that
+ * An earlier merge may have been given up (`open`). If the new `commit` contains its commit, the
+ * new merge replaces it.
+ */
+async function findReplacedMerge(
+  { io }: ReplySite,
+  objects: ObjectOptions,
+  { tasks }: RunView,
+  commit: string,
+): Promise<work.TaskRecord | undefined> {
+  const failed = tasks.findLast(({ merge, state }) => merge !== undefined && state === 'open');
+  if (failed?.merge === undefined) return undefined;
+  return (await contains(io, objects, commit, failed.merge.commit)) ? failed : undefined;
+}
+
+/**
+ * Chooses the task whose agent should resolve the conflicts, preferring the last ready task that
  * changed a conflicting file. If the chosen task has follow-ups, the newest one is returned.
  */
 function chooseResolvingTask(
@@ -139,12 +141,13 @@ function chooseResolvingTask(
   const eligible = tasks.filter(
     (task) => replyRejectionReason(run, tasks.length, current(task), { text: '' }) === null,
   );
-  const landed = eligible.filter(({ state }) => state === READY);
+  const ready = eligible.filter(({ state }) => state === READY);
+
   const paths = new Set(conflicts);
   const chosen =
-    landed.findLast(({ attempts }) => attempts.at(-1)!.files.some(({ path }) => paths.has(path))) ??
-    landed.findLast((task) => current(task).state === READY) ??
-    landed.at(-1) ??
+    ready.findLast(({ attempts }) => attempts.at(-1)!.files.some(({ path }) => paths.has(path))) ??
+    ready.findLast((task) => current(task).state === READY) ??
+    ready.at(-1) ??
     tasks.at(-1);
   if (chosen === undefined) {
     throw new ProblemError({

@@ -63,9 +63,8 @@ export function publishRun(
 
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
-      const remote =
-        unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ??
-        '<remote>';
+      const target = unwrap(await pullRequestTarget(site.repository, view.run.spec, options));
+      const remote = target?.remote ?? '<remote>';
       return {
         published: false,
         why: service,
@@ -91,8 +90,8 @@ export function publishRun(
         return null;
       });
 
-    const lastHead =
-      known === undefined || open !== undefined ? null : await service.fetchCommit(known.head);
+    const hasEnded = known !== undefined && open === undefined;
+    const lastHead = hasEnded ? await service.fetchCommit(known.head) : null;
     const remote = await PublishedBranch.fetch(site, service, branch, {
       ended: lastHead === null ? [] : [lastHead],
       base: base?.commit,
@@ -108,7 +107,7 @@ export function publishRun(
       { ...content, branch, base: service.target.base, keepsBase },
       open?.url,
     );
-    return { published: true, url, ...(isNew ? {} : { updated: true as const }) };
+    return isNew ? { published: true, url } : { published: true, url, updated: true };
   });
 }
 
@@ -147,40 +146,32 @@ interface Context extends Pick<SelectionRequest, 'asIs'> {
 async function updateBranch(context: Context, view: RunView): Promise<RunView> {
   const { site, service, remote } = context;
   const { run } = view.run.spec;
-  const readHistory = async (): Promise<RunHistory> => {
-    const history = await RunHistory.read(site.io, site.repository, run);
-    if (history === null) {
-      throw new ProblemError({
-        kind: 'missing',
-        what: `run ${run} has no branch skein/${run}`,
-        ...nextStep('list-runs'),
-      });
-    }
-    return history;
-  };
-  let history = await readHistory();
+  let history = await readHistory(site, run);
   const published = remote.tip === null ? [] : await history.since(remote.tip);
   const isPublished = derivedCommitMatcher(published);
+
   if (await remote.isRewritten(history)) {
     const merges = new Set(
       view.tasks.flatMap(({ spec, merge }) => (merge === undefined ? [] : spec.id)),
     );
-    const missing = history.landings.filter((one) => !merges.has(one.task) && !isPublished(one));
+    const missing = history.landings.filter(
+      (commit) => !merges.has(commit.task) && !isPublished(commit),
+    );
     if (missing.length > 0) throw remote.refusal(missing);
     return view; // the branch has every task, in the form that people gave it
   }
+
   // A deleted branch continues from the copies that it had, because the base may contain them.
   const isDeleted = remote.tip === null && remote.earlier.length > 0;
-  const shared = await lastShared(
-    site,
-    history.commits,
-    isDeleted ? await history.since(...remote.earlier) : published,
-  );
+  const copies = isDeleted ? await history.since(...remote.earlier) : published;
+  const shared = await lastShared(site, history.commits, copies);
+
   // A remote branch with none of this run's commits may belong to another clone's run with the same
   // number. It is not merged, and the push fails.
   const isForeign = remote.tip !== null && !history.landings.some(isPublished);
   const now = isForeign ? undefined : await mergeRemoteChanges(context, history.tip, shared);
-  if (now !== undefined) history = await readHistory();
+  if (now !== undefined) history = await readHistory(site, run);
+
   if (remote.tip === null || shared?.original !== history.tip) {
     const commit = await copyForPush(site, service.identity, {
       head: history.tip,
@@ -189,14 +180,24 @@ async function updateBranch(context: Context, view: RunView): Promise<RunView> {
     });
     const named = history.landings.map(({ task }) => task);
     await confirmSelection(site.repository, view, { named, asIs: context.asIs });
-    await remote.push(
-      commit,
-      commit === history.tip && remote.tip === null
-        ? `git push ${service.target.remote} ${remote.name}`
-        : undefined,
-    );
+
+    const isPlainPush = commit === history.tip && remote.tip === null;
+    const command = `git push ${service.target.remote} ${remote.name}`;
+    await remote.push(commit, isPlainPush ? command : undefined);
   }
   return now ?? view;
+}
+
+async function readHistory({ io, repository }: LandSite, run: string): Promise<RunHistory> {
+  const history = await RunHistory.read(io, repository, run);
+  if (history === null) {
+    throw new ProblemError({
+      kind: 'missing',
+      what: `run ${run} has no branch skein/${run}`,
+      ...nextStep('list-runs'),
+    });
+  }
+  return history;
 }
 
 /**
@@ -216,13 +217,15 @@ async function mergeRemoteChanges(
     base !== null &&
     (await mergeBase(io, objects, head, base.commit)) !== null &&
     !(await mergeCommits(io, objects, head, base.commit)).ok;
-  if (pushed !== null && shared?.original === tip && !(await conflictsWithBase(pushed))) {
-    return undefined;
-  }
+  const isUpToDate = pushed !== null && shared?.original === tip;
+  if (isUpToDate && !(await conflictsWithBase(pushed))) return undefined;
+
   let now: RunView | undefined;
   if (pushed !== null && pushed !== shared?.copy && !(await contains(io, objects, tip, pushed))) {
     now = await resolve(await commitToMerge(site, pushed, shared), 'what was pushed to its branch');
   }
-  if (await conflictsWithBase(now?.run.tip ?? tip)) now = await resolve(base!.commit, base!.name);
+  if (base !== null && (await conflictsWithBase(now?.run.tip ?? tip))) {
+    now = await resolve(base.commit, base.name);
+  }
   return now;
 }

@@ -27,6 +27,7 @@ import {
   type LandedCommit,
   Transplant,
 } from '../workspace/io/repository/transplant.ts';
+import type { work } from '../contracts/index.ts';
 import type { PublishOptions, RunView, TaskPullRequest } from '../types.ts';
 import { copyForPush } from './commit-copies.ts';
 import { Placement, type PlacementChecks } from './conflicts/placement.ts';
@@ -62,27 +63,28 @@ interface Stack {
 }
 
 /**
- * Returns the ids of the tasks to publish: those in `named`, or all landed tasks if it is empty. A
+ * Returns the ids of the tasks to publish: those in `named`, or all ready tasks if it is empty. A
  * follow-up is replaced by its original task. Throws `ProblemError`.
  */
 export function tasksToPublish(
   { run: { spec }, tasks }: RunView,
   named: readonly string[],
 ): string[] {
-  const landed = tasks
+  const ready = tasks
     .filter(({ state, follows }) => state === READY && follows === undefined)
     .map((task) => task.spec.id);
+
   const originals = named.map((id) => {
-    const task = tasks.find((one) => one.spec.id === id);
+    const task = tasks.find((record) => record.spec.id === id);
     const next = nextStep('show-run', spec.run);
     if (task === undefined) {
       throw new ProblemError({
         kind: 'usage',
-        what: `run ${spec.run} has no task ${id}${hint(id, landed)}`,
+        what: `run ${spec.run} has no task ${id}${hint(id, ready)}`,
         ...next,
       });
     }
-    if (!landed.includes(task.follows ?? id)) {
+    if (!ready.includes(task.follows ?? id)) {
       throw new ProblemError({
         kind: 'refused',
         what: `task ${id} of run ${spec.run} is not ready`,
@@ -91,7 +93,7 @@ export function tasksToPublish(
     }
     return task.follows ?? id;
   });
-  return named.length === 0 ? landed : [...new Set(originals)];
+  return named.length === 0 ? ready : [...new Set(originals)];
 }
 
 export function publishTasks(
@@ -104,10 +106,9 @@ export function publishTasks(
   return catchProblem(async () => {
     const { run } = view.run.spec;
     tasksToPublish(view, named); // an unknown task is reported before the remote is contacted
-    const retryCommand = formatRetryCommand(
-      [run, ...(named.length === 0 ? ['--each'] : named.map(shellWord))],
-      options,
-    );
+    const taskArguments = named.length === 0 ? ['--each'] : named.map(shellWord);
+    const retryCommand = formatRetryCommand([run, ...taskArguments], options);
+
     const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
       const { tasks, leftOut } = await separateWithheld(site, view, named);
@@ -117,6 +118,7 @@ export function publishTasks(
         ...tasks.map((task) => ({ task, ...pullRequestText(view, task), ...unpublished })),
       ];
     }
+
     const base = await service.fetchBase();
     if (base === null) {
       const what = `${service.target.receiving} has no branch ${service.target.base ?? 'to propose the change for'}`;
@@ -126,6 +128,7 @@ export function publishTasks(
         next: 'push it, or name another one with --base',
       });
     }
+
     const objects = await objectStoreOptions(site.io, site.repository);
     const { tasks, leftOut } = await separateWithheld(site, view, named, base.commit);
     const publisher = new TaskPublisher(
@@ -183,6 +186,34 @@ interface Context {
   readonly resolve: Resolver | undefined;
 }
 
+/** One try to build a task's branch. */
+interface Proposal {
+  readonly task: string;
+  readonly pulls: TaskPullRequests;
+  readonly remote: PublishedBranch;
+  readonly stack: Stack;
+  readonly target: Target;
+}
+
+interface Target {
+  /** The branch at the bottom of the stack, which the task's branch is built on. */
+  readonly base: RemoteBranch;
+  /** The branch that Skein would make the pull request target. */
+  readonly wanted: string;
+  /** The branch that it has to keep as its target instead, if any. */
+  readonly kept: string | undefined;
+}
+
+interface TaskCommits {
+  readonly all: readonly LandedCommit[];
+  /** Those that the task's branch still lacks. */
+  readonly pending: readonly LandedCommit[];
+  /** `pending` without merges. */
+  readonly newWork: readonly LandedCommit[];
+  /** Whether all of the task's own work was merged, or removed by people. */
+  readonly isDone: boolean;
+}
+
 class TaskPublisher {
   /** The results, with each task after its dependencies. */
   readonly results: TaskPullRequest[] = [];
@@ -234,18 +265,13 @@ class TaskPublisher {
     const { run } = this.#view.run.spec;
     const branch = `skein/${run}-${taskSlug(task)}`;
     const pulls = await TaskPullRequests.read(site, service, run, task);
-    const merged = pulls.merged;
-    const openUrl = pulls.open?.url;
     const remote = await PublishedBranch.fetch(site, service, branch, {
       ended: pulls.ended,
       base: this.#context.base.commit,
     });
     const pushed = remote.tip;
-    const needs = new Set(
-      this.#view.tasks
-        .find(({ spec }) => spec.id === task)!
-        .spec.needs.map((id) => this.#originalTaskId(id)),
-    );
+    const { spec } = this.#view.tasks.find((record) => record.spec.id === task)!;
+    const needs = new Set(spec.needs.map((id) => this.#originalTaskId(id)));
 
     const reportHalt = async (error: unknown): Promise<never> => {
       await service.checkHalts(); // report a halt as such if it interrupted the checks
@@ -262,13 +288,14 @@ class TaskPublisher {
         task,
         new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])),
       );
-      const mergedInto = pulls.mergedInto ?? dependencyStack.mergedInto;
       const stack = {
         open: dependencyStack.open,
-        merged: [...merged, ...dependencyStack.merged],
-        mergedInto,
+        merged: [...pulls.merged, ...dependencyStack.merged],
+        mergedInto: pulls.mergedInto ?? dependencyStack.mergedInto,
       };
-      const { base, wanted, kept } = await this.#chooseBase(pulls, stack);
+      const target = await this.#chooseBase(pulls, stack);
+      const { base } = target;
+      const proposal = { task, pulls, remote, stack, target };
 
       const history = await RunHistory.read(site.io, site.repository, run);
       if (history === null) {
@@ -278,158 +305,176 @@ class TaskPublisher {
           ...nextStep('list-runs'),
         });
       }
-      const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
-
-      // These predicates recognize copies of the run's commits by their Skein trailers, even after
-      // a cherry-pick or squash.
-      const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));
-      const carried = carriedTasks(this.#view, [task]);
-      const absent = history.landings.find((one) => carried.includes(one.task) && !isMerged(one));
-      if (absent !== undefined) {
-        const what = `task ${task} needs ${absent.task} of an earlier run, which ${base.name} does not have`;
-        throw new ProblemError({
-          kind: 'refused',
-          what,
-          next: `merge that task first, or publish both together: skein pr ${run}`,
-        });
-      }
-
-      const isPushed = derivedCommitMatcher(pushed === null ? [] : await history.since(pushed));
-      if (await remote.isRewritten(history)) this.#rewritten.set(task, remote);
-      // What people removed before they merged the pull request stays out, and does not hold up
-      // later work.
-      const dropped = remote.removedAmong(
-        taskCommits.filter((one) => !isMerged(one) && !isPushed(one)),
-      );
-      const pending = taskCommits.filter(
-        (one) => !isMerged(one) && !isPushed(one) && !dropped.includes(one),
-      );
-      const newWork = pending.filter((one) => !this.#isMergeTask(one.task));
-      if (merged.length === 0 && dropped.some((one) => !this.#isMergeTask(one.task))) {
-        throw remote.refusal(newWork);
-      }
-      if (
-        pushed !== null &&
-        openUrl === undefined &&
-        merged.length === 0 &&
-        !taskCommits.some(isPushed)
-      ) {
-        throw new ProblemError({
-          kind: 'refused',
-          what: `${service.target.remote} has a branch ${branch} that is not from this run`,
-          next: 'delete or rename it there',
-        });
-      }
-
-      const isDone = taskCommits.every(
-        (one) => isMerged(one) || dropped.includes(one) || this.#isMergeTask(one.task),
-      );
-      // After a force push, lines that the branch lacks were removed on purpose.
-      const placement = new Placement(
-        site,
-        objects,
-        this.#view,
-        checks,
-        this.#rewritten.has(task) ? 'none' : 'all',
-      );
-      const built = isDone
-        ? null
-        : await this.#build(task, history, { pushed, base, placement }, pending, stack).catch(
-            reportHalt,
-          );
-
-      if (built === null || (built.ok && built.commit === built.from && pushed === null)) {
-        const why =
-          merged.length > 0
-            ? 'its pull request was merged'
-            : `${base.name} has its changes already`;
-        this.results.push({
-          task,
-          ...pullRequestText(this.#view, task),
-          published: false,
-          why,
-          commands: [],
-        });
+      const commits = await this.#findCommits(proposal, history);
+      const skip = (): Stack => {
+        const wasMerged = pulls.merged.length > 0;
+        const why = wasMerged
+          ? 'its pull request was merged'
+          : `${base.name} has its changes already`;
+        const text = pullRequestText(this.#view, task);
+        this.results.push({ task, ...text, published: false, why, commands: [] });
         return stack;
+      };
+      if (commits.isDone) return skip();
+
+      // After a force push, lines that the branch lacks were removed on purpose.
+      const combines = this.#rewritten.has(task) ? 'none' : 'all';
+      const placement = new Placement(site, objects, this.#view, checks, combines);
+      const built = await this.#build(proposal, history, commits.pending, placement).catch(
+        reportHalt,
+      );
+      if (!built.ok) {
+        if (this.#rewritten.has(task)) throw remote.refusal(commits.newWork);
+        const entangled = await this.#findTaskToStackOn(task, built, history);
+        if (entangled !== undefined && !needs.has(entangled)) needs.add(entangled);
+        else await this.#resolveConflict(task, built, base, requested);
+        continue;
+      }
+      if (built.commit === built.from && pushed === null) return skip();
+
+      await this.#refuseRemovedCommits(task, remote, built.commit);
+      const changed = { from: built.from, to: built.commit, commits: commits.all };
+      const checked = await recheck(site, this.#view, changed).catch(reportHalt);
+      if (checked.violations.length > 0 && placement.isTentative && checks !== 'all') {
+        checks = 'all';
+        continue;
       }
 
-      if (built.ok) {
-        await this.#refuseRemovedCommits(task, remote, built.commit);
-        const changed = { from: built.from, to: built.commit, commits: taskCommits };
-        const { verdicts, violations, untested } = await recheck(site, this.#view, changed).catch(
-          reportHalt,
-        );
-        if (violations.length > 0 && placement.isTentative && checks !== 'all') {
-          checks = 'all';
-          continue;
-        }
-
-        const details = [
-          ...violations.map(violationText),
-          ...(untested === undefined ? [] : [untested]),
-        ];
-        if (built.commit !== pushed && details.length > 0) {
-          throw new ProblemError({
-            kind: 'refused',
-            what: `task ${task} fails the checks on a branch of its own`,
-            next: this.#adviceForInseparable(task),
-            step: { action: 'reply', run, task },
-            details,
-          });
-        }
-
-        await confirmSelection(site.repository, this.#view, {
-          named: [task],
-          asIs: this.#context.named,
-          destination: base.commit,
+      const details = checked.violations.map(violationText);
+      if (checked.untested !== undefined) details.push(checked.untested);
+      if (built.commit !== pushed && details.length > 0) {
+        throw new ProblemError({
+          kind: 'refused',
+          what: `task ${task} fails the checks on a branch of its own`,
+          next: this.#adviceForInseparable(task),
+          step: { action: 'reply', run, task },
+          details,
         });
-        const commit = await this.#push(remote, built.commit, [base, ...stack.open]);
-        const { title, body } = pullRequestText(this.#view, task, verdicts);
-        const stackList = stack.open
-          .map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`)
-          .join('');
-        const text = {
-          title,
-          body:
-            stackList === ''
-              ? body
-              : `Stacked on these pull requests; merge them first:\n\n${stackList}\n${body}`,
-        };
-        const template = openUrl === undefined ? await service.template(base.commit) : {};
-        const keepsBase = kept !== undefined || (openUrl === undefined && !service.isBaseNamed);
-        const { url, isNew } = await service.publish(
-          { ...text, ...template, branch, base: wanted, keepsBase },
-          openUrl,
-        );
-        await pulls.record(url, commit, wanted);
-
-        this.results.push({
-          task,
-          ...text,
-          branch,
-          base: kept ?? wanted,
-          published: true,
-          url,
-          ...(isNew ? {} : { updated: true as const }),
-          ...(placement.notes.length > 0 && { notes: placement.notes }),
-        });
-        return { ...stack, open: [{ name: branch, commit, url }] };
       }
-
-      if (this.#rewritten.has(task)) throw remote.refusal(newWork);
-      // A task that cannot be separated from an earlier one is stacked on it, but only if that one
-      // is published anyway.
-      const entangled = built.entangled === undefined ? '' : this.#originalTaskId(built.entangled);
-      const landingIndex = (id: string): number =>
-        history.landings.findIndex((one) => one.task === id);
-      const isPublished =
-        this.#context.tasks.includes(entangled) ||
-        (entangled !== '' &&
-          (await TaskPullRequests.read(site, service, run, entangled)).open !== undefined);
-      const isStackable = isPublished && landingIndex(entangled) < landingIndex(task);
-      if (isStackable && !needs.has(entangled)) needs.add(entangled);
-      else await this.#resolveConflict(task, built, base, requested);
+      return this.#propose(proposal, built.commit, checked.verdicts, placement.notes);
     }
+  }
+
+  /**
+   * Compares the task's commits with its remote branch and base. Throws if the state of either
+   * forbids a push.
+   */
+  async #findCommits(
+    { task, pulls, remote, target: { base } }: Proposal,
+    history: RunHistory,
+  ): Promise<TaskCommits> {
+    const { service } = this.#context;
+    const { run } = this.#view.run.spec;
+    const { merged } = pulls;
+    const pushed = remote.tip;
+    const all = history.landings.filter((commit) => this.#originalTaskId(commit.task) === task);
+
+    // These predicates recognize copies of the run's commits by their Skein trailers, even after
+    // a cherry-pick or squash.
+    const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));
+    const carried = carriedTasks(this.#view, [task]);
+    const absent = history.landings.find(
+      (commit) => carried.includes(commit.task) && !isMerged(commit),
+    );
+    if (absent !== undefined) {
+      const what = `task ${task} needs ${absent.task} of an earlier run, which ${base.name} does not have`;
+      throw new ProblemError({
+        kind: 'refused',
+        what,
+        next: `merge that task first, or publish both together: skein pr ${run}`,
+      });
+    }
+
+    const isPushed = derivedCommitMatcher(pushed === null ? [] : await history.since(pushed));
+    if (await remote.isRewritten(history)) this.#rewritten.set(task, remote);
+    // What people removed before they merged the pull request stays out, and does not hold up
+    // later work.
+    const unpublished = all.filter((commit) => !isMerged(commit) && !isPushed(commit));
+    const dropped = remote.removedAmong(unpublished);
+    const pending = unpublished.filter((commit) => !dropped.includes(commit));
+
+    const isWork = (commit: LandedCommit): boolean => !this.#isMergeTask(commit.task);
+    const newWork = pending.filter(isWork);
+    if (merged.length === 0 && dropped.some(isWork)) throw remote.refusal(newWork);
+    const hasPullRequest = pulls.open?.url !== undefined || merged.length > 0;
+    if (pushed !== null && !hasPullRequest && !all.some(isPushed)) {
+      throw new ProblemError({
+        kind: 'refused',
+        what: `${service.target.remote} has a branch ${remote.name} that is not from this run`,
+        next: 'delete or rename it there',
+      });
+    }
+
+    const isDone = all.every(
+      (commit) => isMerged(commit) || dropped.includes(commit) || !isWork(commit),
+    );
+    return { all, pending, newWork, isDone };
+  }
+
+  /** Pushes the checked `head`, and opens or updates the task's pull request. */
+  async #propose(
+    { task, pulls, remote, stack, target: { base, wanted, kept } }: Proposal,
+    head: string,
+    verdicts: readonly work.VerdictSummary[],
+    notes: readonly string[],
+  ): Promise<Stack> {
+    const { site, service, named } = this.#context;
+    const branch = remote.name;
+    const openUrl = pulls.open?.url;
+    await confirmSelection(site.repository, this.#view, {
+      named: [task],
+      asIs: named,
+      destination: base.commit,
+    });
+    const commit = await this.#push(remote, head, [base, ...stack.open]);
+
+    const text = pullRequestText(this.#view, task, verdicts);
+    if (stack.open.length > 0) {
+      const list = stack.open
+        .map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`)
+        .join('');
+      text.body = `Stacked on these pull requests; merge them first:\n\n${list}\n${text.body}`;
+    }
+    const template = openUrl === undefined ? await service.template(base.commit) : {};
+    const keepsBase = kept !== undefined || (openUrl === undefined && !service.isBaseNamed);
+    const { url, isNew } = await service.publish(
+      { ...text, ...template, branch, base: wanted, keepsBase },
+      openUrl,
+    );
+    await pulls.record(url, commit, wanted);
+
+    this.results.push({
+      task,
+      ...text,
+      branch,
+      base: kept ?? wanted,
+      published: true,
+      url,
+      ...(!isNew && { updated: true as const }),
+      ...(notes.length > 0 && { notes }),
+    });
+    return { ...stack, open: [{ name: branch, commit, url }] };
+  }
+
+  /**
+   * A task that cannot be separated from an earlier one is stacked on it, but only if that one is
+   * published anyway.
+   */
+  async #findTaskToStackOn(
+    task: string,
+    { entangled }: Blocked,
+    { landings }: RunHistory,
+  ): Promise<string | undefined> {
+    if (entangled === undefined) return undefined;
+    const { site, service, tasks } = this.#context;
+    const { run } = this.#view.run.spec;
+    const other = this.#originalTaskId(entangled);
+
+    const isPublished =
+      tasks.includes(other) ||
+      (await TaskPullRequests.read(site, service, run, other)).open !== undefined;
+    const position = (id: string): number => landings.findIndex((commit) => commit.task === id);
+    return isPublished && position(other) < position(task) ? other : undefined;
   }
 
   /**
@@ -457,26 +502,27 @@ class TaskPublisher {
       requested.add(merge);
       const isBase = await contains(site.io, objects, base.commit, merge);
       this.#view = await resolve(merge, isBase ? base.name : 'what people pushed', task);
-    } else if (resolve !== undefined && pick !== undefined && !requested.has(pick.change)) {
+      return;
+    }
+    if (resolve !== undefined && pick !== undefined && !requested.has(pick.change)) {
       requested.add(pick.change);
       this.#view = await resolve(pick.onto, 'its branch', task, { change: pick.change, rejection });
-    } else {
-      const other =
-        blocked.entangled === undefined
-          ? 'newer commits'
-          : `task ${this.#originalTaskId(blocked.entangled)}`;
-      const what = `task ${task} cannot be put on a branch of its own: ${blocked.failure ?? `it conflicts with ${other}`}`;
-      const canResolve = resolve === undefined && (merge ?? pick) !== undefined;
-      throw new ProblemError({
-        kind: 'refused',
-        what,
-        next: canResolve
-          ? `skein pr ${spec.run} ${shellWord(task)}`
-          : this.#adviceForInseparable(task),
-        step: { action: 'reply', run: spec.run, task },
-        details: conflicts,
-      });
+      return;
     }
+
+    const { entangled, failure } = blocked;
+    const other =
+      entangled === undefined ? 'newer commits' : `task ${this.#originalTaskId(entangled)}`;
+    const cause = failure ?? `it conflicts with ${other}`;
+    const canResolve = resolve === undefined && (merge ?? pick) !== undefined;
+    const retry = `skein pr ${spec.run} ${shellWord(task)}`;
+    throw new ProblemError({
+      kind: 'refused',
+      what: `task ${task} cannot be put on a branch of its own: ${cause}`,
+      next: canResolve ? retry : this.#adviceForInseparable(task),
+      step: { action: 'reply', run: spec.run, task },
+      details: conflicts,
+    });
   }
 
   /** The whole run is suggested only if no task was left out. */
@@ -485,32 +531,22 @@ class TaskPublisher {
     const isWholeRun = tasksToPublish(this.#view, []).every((id) =>
       this.#context.tasks.includes(id),
     );
-    return isWholeRun
-      ? `publish the whole run: skein pr ${run}`
-      : `have it work without the other tasks: skein reply ${run} ${shellWord(task)} -m TEXT`;
+    if (isWholeRun) return `publish the whole run: skein pr ${run}`;
+    return `have it work without the other tasks: skein reply ${run} ${shellWord(task)} -m TEXT`;
   }
 
-  /**
-   * Returns the branch that Skein would make the pull request target (`wanted`), and the one that
-   * it has to keep instead, if any. `base` is the branch at the bottom of the stack, which the
-   * task's branch is built on.
-   */
-  async #chooseBase(
-    pulls: TaskPullRequests,
-    stack: Stack,
-  ): Promise<{ base: RemoteBranch; wanted: string; kept: string | undefined }> {
+  async #chooseBase(pulls: TaskPullRequests, stack: Stack): Promise<Target> {
     const { service } = this.#context;
     const fetchOr = async (
       name: string | undefined,
       fallback: RemoteBranch,
-    ): Promise<RemoteBranch> =>
-      name === undefined || name === fallback.name
-        ? fallback
-        : ((await service.fetchBase(name)) ?? fallback);
-    const base = await fetchOr(
-      service.isBaseNamed ? undefined : stack.mergedInto,
-      this.#context.base,
-    );
+    ): Promise<RemoteBranch> => {
+      if (name === undefined || name === fallback.name) return fallback;
+      return (await service.fetchBase(name)) ?? fallback;
+    };
+    const mergedInto = service.isBaseNamed ? undefined : stack.mergedInto;
+    const base = await fetchOr(mergedInto, this.#context.base);
+
     // Target the branch below this one in the stack, if there is one. A pull request from a fork
     // cannot target a branch of that fork, so it always targets the base.
     const below = service.target.fork === undefined ? stack.open.at(-1) : undefined;
@@ -525,10 +561,8 @@ class TaskPublisher {
    */
   async #refuseRemovedCommits(task: string, own: PublishedBranch, head: string): Promise<void> {
     const { site, objects } = this.#context;
-    for (const branch of [
-      own,
-      ...[...this.#needs.get(task)!].flatMap((need) => this.#rewritten.get(need) ?? []),
-    ]) {
+    const below = [...this.#needs.get(task)!].flatMap((need) => this.#rewritten.get(need) ?? []);
+    for (const branch of [own, ...below]) {
       for (const { commit } of branch.removed) {
         if (!(await contains(site.io, objects, head, commit))) continue;
         const what = `${own.name} would contain commits that a force push removed from ${branch.name}; nothing was pushed`;
@@ -553,16 +587,11 @@ class TaskPublisher {
   ): Promise<string> {
     if (head === remote.tip) return head;
     const { site, service } = this.#context;
-    const known = [
-      ...bases.map(({ commit }) => commit),
-      ...(remote.tip === null ? [] : [remote.tip]),
-    ];
-    const chain = await readLog(site.io, await repositoryAt(site.io, site.repository), [
-      '--first-parent',
-      head,
-      '--not',
-      ...known,
-    ]);
+    const known = bases.map(({ commit }) => commit);
+    if (remote.tip !== null) known.push(remote.tip);
+    const repository = await repositoryAt(site.io, site.repository);
+    const chain = await readLog(site.io, repository, ['--first-parent', head, '--not', ...known]);
+
     const commit = await copyForPush(site, service.identity, { head, chain, shared: null });
     await remote.push(commit);
     return commit;
@@ -570,32 +599,23 @@ class TaskPublisher {
 
   /**
    * Builds the task's branch. It merges the branches that the task is stacked on, where needed, and
-   * then cherry-picks the `pending` commits. `pushed` is the branch's commit on the remote, or
-   * null. `Transplant` performs the merges and picks, leaving out the changes of the run's other
-   * tasks.
+   * then cherry-picks the `pending` commits. `Transplant` performs the merges and picks, leaving
+   * out the changes of the run's other tasks.
    *
    * Returns the new head as `commit`. `from` is the baseline commit for its checks.
    */
   async #build(
-    task: string,
+    { task, remote: { tip: pushed }, stack, target: { base } }: Proposal,
     { tip, landings }: RunHistory,
-    {
-      pushed,
-      base,
-      placement,
-    }: {
-      readonly pushed: string | null;
-      readonly base: RemoteBranch;
-      readonly placement: Placement;
-    },
     pending: readonly LandedCommit[],
-    stack: Stack,
+    placement: Placement,
   ): Promise<{ readonly ok: true; readonly commit: string; readonly from: string } | Blocked> {
     const { site, service, objects } = this.#context;
     const { io } = site;
     const bases = stack.open.length === 0 ? [base] : stack.open.toReversed();
-    let head = pushed ?? bases[0]!.commit;
-    const upstream = await mergeBase(io, objects, bases[0]!.commit, base.commit);
+    const top = stack.open.at(-1) ?? base;
+    let head = pushed ?? top.commit;
+    const upstream = await mergeBase(io, objects, top.commit, base.commit);
     if (upstream === null || (await mergeBase(io, objects, tip, upstream)) === null) {
       throw new ProblemError({
         kind: 'refused',
@@ -609,9 +629,9 @@ class TaskPublisher {
       tip,
       // The run's version of a file may have what people removed, so it must not resolve a conflict
       // after a force push.
-      upstream: [...included].some((one) => this.#rewritten.has(one)) ? null : upstream,
+      upstream: [...included].some((id) => this.#rewritten.has(id)) ? null : upstream,
       committer: service.identity?.email,
-      leftOut: landings.filter((one) => !included.has(this.#originalTaskId(one.task))),
+      leftOut: landings.filter((commit) => !included.has(this.#originalTaskId(commit.task))),
       heads: [head, ...bases.map(({ commit }) => commit)],
       rebase: placement.rebase,
       amended: amendingPicks(this.#view.tasks),
@@ -619,35 +639,14 @@ class TaskPublisher {
 
     // Without new work, a base is merged in only if it conflicts with the branch, or after a squash
     // merge.
-    const hasNewWork = pushed === null || pending.some((one) => !this.#isMergeTask(one.task));
+    const hasNewWork = pushed === null || pending.some((commit) => !this.#isMergeTask(commit.task));
     for (const { name, commit } of bases) {
-      const squashed: string[] = [];
-      for (const last of stack.merged) {
-        const shared = await mergeBase(io, objects, head, last);
-        const since = await mergeBase(io, objects, head, commit);
-        // True if the branch contains commits of a pull request that was squash-merged. Until the
-        // base is merged in, this pull request's diff would show them again.
-        if (
-          shared !== null &&
-          shared !== since &&
-          (await contains(io, objects, shared, since ?? shared))
-        ) {
-          squashed.push(shared);
-        }
-      }
-      if (
-        !hasNewWork &&
-        squashed.length === 0 &&
-        (await mergeCommits(io, objects, head, commit)).ok
-      ) {
-        continue;
-      }
-      const result = await transplant.merge(
-        head,
-        commit,
-        `Merge ${name}\n\nSkein-Run: ${this.#view.run.spec.run}\n`,
-        squashed,
-      );
+      const squashed = await this.#findSquashed(head, commit, stack.merged);
+      const mustMerge = hasNewWork || squashed.length > 0;
+      if (!mustMerge && (await mergeCommits(io, objects, head, commit)).ok) continue;
+
+      const message = `Merge ${name}\n\nSkein-Run: ${this.#view.run.spec.run}\n`;
+      const result = await transplant.merge(head, commit, message, squashed);
       if (!result.ok) return result;
       head = result.commit;
     }
@@ -658,11 +657,24 @@ class TaskPublisher {
       if (!result.ok) return result;
       head = result.commit;
     }
-    return {
-      ok: true,
-      commit: head,
-      from: hasNewWork ? start : (await mergeBase(io, objects, head, bases[0]!.commit))!,
-    };
+    const from = hasNewWork ? start : (await mergeBase(io, objects, head, top.commit))!;
+    return { ok: true, commit: head, from };
+  }
+
+  /**
+   * For each of the `merged` pull requests that was squashed, returns its last commit in `head`.
+   * Until `base` is merged in, the diff of this pull request would show such commits again.
+   */
+  async #findSquashed(head: string, base: string, merged: readonly string[]): Promise<string[]> {
+    const { site, objects } = this.#context;
+    const squashed: string[] = [];
+    for (const last of merged) {
+      const shared = await mergeBase(site.io, objects, head, last);
+      const since = await mergeBase(site.io, objects, head, base);
+      if (shared === null || shared === since) continue;
+      if (await contains(site.io, objects, shared, since ?? shared)) squashed.push(shared);
+    }
+    return squashed;
   }
 
   /**

@@ -19,7 +19,7 @@ const OUTPUT_CHARS_MAX = 2000;
 const CUT_MESSAGE_CHARS = 1999;
 
 /**
- * One landed change of a task: the first, or a follow-up. It is plain text, and outlasts its run.
+ * One ready change of a task: the first, or a follow-up. It is plain text, and outlasts its run.
  */
 export interface Round {
   readonly explanation: string;
@@ -52,24 +52,28 @@ export function describeRounds(
   const last = rounds.at(-1);
   const updates = later
     .map(({ explanation }) => proseMarkdown(explanation))
-    .filter((text) => text !== '');
+    .filter((text) => text !== '')
+    .map((text) => {
+      const separator = /^\p{L}/u.test(text) ? ' ' : '\n\n';
+      return `**Update:**${separator}${text}\n`;
+    });
+
   const measuredSince = rounds.findLastIndex(({ evidence }) => evidence?.isCumulative === true);
   const attention = [
     ...rounds.flatMap((round) => round.notes),
     ...notes,
     ...rounds.slice(Math.max(0, measuredSince)).flatMap(({ evidence }) => reviewerLines(evidence)),
-    ...(later.length > 0 && last?.evidence?.label === 'confirmed'
-      ? [
-          'The independent tests cover the original request, and may not cover what was asked for later',
-        ]
-      : []),
-    ...(later.length === 0 && first?.files ? [first.files] : []),
   ];
+  if (later.length > 0 && last?.evidence?.label === 'confirmed') {
+    attention.push(
+      'The independent tests cover the original request, and may not cover what was asked for later',
+    );
+  }
+  if (later.length === 0 && first?.files) attention.push(first.files);
+
+  const opening = proseMarkdown(first?.explanation ?? '') || inlineProse(title);
   return {
-    explanation: [
-      `${proseMarkdown(first?.explanation ?? '') || inlineProse(title)}\n`,
-      ...updates.map((text) => `**Update:**${/^\p{L}/u.test(text) ? ' ' : '\n\n'}${text}\n`),
-    ],
+    explanation: [`${opening}\n`, ...updates],
     evidence: last === undefined ? [] : evidenceBlocks(last),
     attention: [...new Set(attention)].map((line) => `- ${inlineProse(capitalized(line))}`),
   };
@@ -86,15 +90,18 @@ export function taskNotes(task: work.TaskRecord): string[] {
   const flags = flagged.filter(
     (flag) => !accepted.some(({ kind, detail }) => kind === flag.kind && detail === flag.detail),
   );
-  const { files = [], filesTotal = 0 } = task.regenerated ?? {};
-  const regenerated = fileListText(
-    { files: files.map((path) => ({ path })), filesTotal },
-    FILES_SHOWN,
-  );
-  return [
+  const notes = [
     ...accepted.map((reason) => `${reasonText(reason)} (${decision})`),
     ...flags.map(reasonText),
-    ...(filesTotal === 0 ? [] : [`regenerated: ${regenerated}`]),
+  ];
+
+  const { files = [], filesTotal = 0 } = task.regenerated ?? {};
+  if (filesTotal !== 0) {
+    const regenerated = { files: files.map((path) => ({ path })), filesTotal };
+    notes.push(`regenerated: ${fileListText(regenerated, FILES_SHOWN)}`);
+  }
+  return [
+    ...notes,
     ...describeLeftOut(taskLeftOut(task)),
     ...flaky.map((test) => `failed, then passed on a retry: ${test}`),
   ];
@@ -104,17 +111,18 @@ function toRound(task: work.TaskRecord): Round {
   const { spec, verdicts, verifiedBy = [], newTests, evidence } = task;
   const said = readyAttempt(task)?.said ?? '';
   const content = spec.continues === undefined ? taskContent(task) : null;
-  const size =
-    content && `${plural(content.filesTotal, 'file')}, +${content.added} -${content.removed}`;
+  let files = '';
+  if (content !== null && content.filesTotal !== 0) {
+    const size = `${plural(content.filesTotal, 'file')}, +${content.added} -${content.removed}`;
+    files = `${size}: ${fileListText(content, FILES_SHOWN)}`;
+  }
+
   const differences = evidence?.candidates?.differences ?? [];
   return {
     explanation: said.length < CUT_MESSAGE_CHARS ? said : `… ${said.replace(/^.{0,300}\n/, '')}`,
     completion: completionText(verdicts, verifiedBy, newTests, evidence),
     ...(evidence && { evidence }),
-    files:
-      content === null || content.filesTotal === 0
-        ? ''
-        : `${size}: ${fileListText(content, FILES_SHOWN)}`,
+    files,
     notes: [
       ...taskNotes(task),
       ...differences.map(
@@ -128,14 +136,14 @@ function evidenceBlocks({ completion, evidence }: Round): string[] {
   const { reproduction, ...rest } = evidence ?? {};
   const label = `${inlineProse(capitalized(labelText(completion, rest))).replace(/^\w+/, '**$&**')}.`;
   if (reproduction === undefined) return [`${label}\n`];
+
+  const blocks = [`${label} ${inlineProse(reproductionSentence(reproduction))}\n`];
   const requirements = listedRequirements(reproduction.requirements ?? []).map(requirementItem);
-  return [
-    `${label} ${inlineProse(reproductionSentence(reproduction))}\n`,
-    ...(requirements.length === 0 ? [] : [...requirements, '']),
-    ...(reproduction.status === 'fails'
-      ? [`${fenced(reproduction.detail, OUTPUT_CHARS_MAX)}\n`]
-      : []),
-  ];
+  if (requirements.length > 0) blocks.push(...requirements, '');
+  if (reproduction.status === 'fails') {
+    blocks.push(`${fenced(reproduction.detail, OUTPUT_CHARS_MAX)}\n`);
+  }
+  return blocks;
 }
 
 function reproductionSentence({
@@ -147,7 +155,8 @@ function reproductionSentence({
   detail,
 }: work.ReproductionResult): string {
   if (status === 'missing') {
-    return `No independent test confirms the change${detail === '' ? '' : `: ${detail}`}.`;
+    const cause = detail === '' ? '' : `: ${detail}`;
+    return `No independent test confirms the change${cause}.`;
   }
   if (status === 'fails') {
     return `The change fails ${plural(failed, 'independently written test')}: ${failing.join(', ')}.`;
@@ -159,8 +168,8 @@ function reproductionSentence({
 
 function requirementItem({ text, status, tests, why = '' }: work.RequirementResult): string {
   if (status === 'left') return `- ? ${inlineProse(text)} (**please check:** ${inlineProse(why)})`;
-  const isShown = status === 'shown';
-  return `- ${isShown ? '✓' : '✗'} ${inlineProse(text)} (${plural(tests, isShown ? 'test' : 'failing test')})`;
+  if (status === 'shown') return `- ✓ ${inlineProse(text)} (${plural(tests, 'test')})`;
+  return `- ✗ ${inlineProse(text)} (${plural(tests, 'failing test')})`;
 }
 
 function readyAttempt({ attempts }: work.TaskRecord): work.AttemptRecord | undefined {
@@ -168,7 +177,8 @@ function readyAttempt({ attempts }: work.TaskRecord): work.AttemptRecord | undef
 }
 
 function reasonText({ kind, detail }: work.ReviewReason): string {
-  return `${kind === 'ci' ? 'CI' : kind.replaceAll('-', ' ')}: ${detail}`;
+  const name = kind === 'ci' ? 'CI' : kind.replaceAll('-', ' ');
+  return `${name}: ${detail}`;
 }
 
 function capitalized(text: string): string {

@@ -7,6 +7,10 @@ import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { PublishOptions } from '../types.ts';
 
+/** Captures the host, owner and repository of a URL, or of an address such as `git@host:a/b`. */
+const HOSTED_URL =
+  /^(?:(?:https?|ssh|git):\/\/)?(?:[^@/]+@)?(\w[\w.-]*)(?::\d+\/|:\/?|(?<=:\/\/.*)\/)([\w.-]+(?:\/[\w.-]+)*)\/([\w.-]+?)(?:\.git)?\/?$/;
+
 export interface PullRequestTarget {
   readonly remote: string;
   /** Set if the remote has a push URL that differs from its fetch URL. */
@@ -26,14 +30,10 @@ export function ghFlags(
   branch: string,
   base: string | undefined,
 ): string[] {
-  const flags = {
-    '--head': fork === undefined ? branch : `${fork}:${branch}`,
-    '--base': base,
-    '--repo': repo,
-  };
-  return Object.entries(flags).flatMap(([flag, value]) =>
-    value === undefined ? [] : [flag, value],
-  );
+  const flags = ['--head', fork === undefined ? branch : `${fork}:${branch}`];
+  if (base !== undefined) flags.push('--base', base);
+  if (repo !== undefined) flags.push('--repo', repo);
+  return flags;
 }
 
 /**
@@ -45,12 +45,7 @@ export async function pullRequestTarget(
   { run, baseBranch }: { readonly run: string; readonly baseBranch?: string },
   options: PublishOptions,
 ): Promise<Outcome<PullRequestTarget | null>> {
-  const listed = (
-    await asUser(repository, ['git', 'config', '-z', '--get-regexp', '^(remote|branch)\\.'])
-  ).stdout.toString();
-  const config = new Map(
-    [...listed.matchAll(/([^\0\n]+)\n([^\0]*)\0/g)].map(([, key, value]) => [key!, value!]),
-  );
+  const config = await readRemoteConfig(repository);
   const remotes = [...config.keys()].flatMap((key) => /^remote\.(.+)\.url$/.exec(key)?.[1] ?? []);
 
   const branchConfig = (key: string): string | undefined =>
@@ -78,10 +73,8 @@ export async function pullRequestTarget(
 
   // A branch may track a URL instead of a named remote, as after `gh pr checkout`.
   const isNested = options.forge === 'gitlab';
-  if (
-    !remotes.includes(remote) &&
-    (options.remote !== undefined || parseHostedUrl(remote, isNested) === null)
-  ) {
+  const isConfiguredUrl = options.remote === undefined && parseHostedUrl(remote, isNested) !== null;
+  if (!remotes.includes(remote) && !isConfiguredUrl) {
     return refuse({
       kind: 'usage',
       what: `there is no remote "${remote}"`,
@@ -90,10 +83,8 @@ export async function pullRequestTarget(
     });
   }
 
-  const base =
-    options.base ??
-    (tracked === undefined ? undefined : branchConfig('merge')?.replace(/^refs\/heads\//, '')) ??
-    baseBranch;
+  const trackedRef = tracked === undefined ? undefined : branchConfig('merge');
+  const base = options.base ?? trackedRef?.replace(/^refs\/heads\//, '') ?? baseBranch;
   if (base === '') {
     return refuse({
       kind: 'usage',
@@ -108,26 +99,19 @@ export async function pullRequestTarget(
   // 2. gh's default repository;
   // 3. the remote `upstream`, unless the base branch exists only in the fork;
   // 4. the push remote.
-  const receiving =
-    (tracked === remote ? undefined : tracked) ??
-    remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base') ??
-    (remotes.includes('upstream') && !(await isOnlyInFork(repository, remote, base))
-      ? 'upstream'
-      : remote);
+  let receiving = tracked === remote ? undefined : tracked;
+  receiving ??= remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base');
+  if (receiving === undefined) {
+    const isForUpstream =
+      remotes.includes('upstream') && !(await isOnlyInFork(repository, remote, base));
+    receiving = isForUpstream ? 'upstream' : remote;
+  }
 
   const pushUrl = config.get(`remote.${remote}.pushurl`);
-  const from = await hostedRepository(
-    repository,
-    remote,
-    isNested,
-    pushUrl ?? config.get(`remote.${remote}.url`),
-  );
-  const to = await hostedRepository(
-    repository,
-    receiving,
-    isNested,
-    config.get(`remote.${receiving}.url`),
-  );
+  const fromUrl = pushUrl ?? config.get(`remote.${remote}.url`);
+  const toUrl = config.get(`remote.${receiving}.url`);
+  const from = await hostedRepository(repository, remote, isNested, fromUrl);
+  const to = await hostedRepository(repository, receiving, isNested, toUrl);
   const isFork = from !== null && to !== null && from.name !== to.name;
   return {
     ok: true,
@@ -148,15 +132,25 @@ interface HostedRepository {
   readonly name: string;
 }
 
+/** The `remote.*` and `branch.*` entries of git's configuration. */
+async function readRemoteConfig(repository: string): Promise<Map<string, string>> {
+  const command = ['git', 'config', '-z', '--get-regexp', '^(remote|branch)\\.'];
+  const { stdout } = await asUser(repository, command);
+  const entries = [...stdout.toString().matchAll(/([^\0\n]+)\n([^\0]*)\0/g)];
+  return new Map(entries.map(([, key = '', value = '']) => [key, value]));
+}
+
 /** Whether the base branch exists in the fork but not among the fetched branches of `upstream`. */
 async function isOnlyInFork(
   repository: string,
   fork: string,
   base: string | undefined,
 ): Promise<boolean> {
-  const has = async (refs: string): Promise<boolean> =>
-    (await asUser(repository, ['git', 'for-each-ref', '--count=1', `refs/remotes/${refs}`])).stdout
-      .length > 0;
+  const has = async (refs: string): Promise<boolean> => {
+    const command = ['git', 'for-each-ref', '--count=1', `refs/remotes/${refs}`];
+    const { stdout } = await asUser(repository, command);
+    return stdout.length > 0;
+  };
   return (
     base !== undefined &&
     (await has(`${fork}/${base}`)) &&
@@ -174,25 +168,20 @@ async function hostedRepository(
   isNested: boolean,
   url: string = remote,
 ): Promise<HostedRepository | null> {
-  return (
-    parseHostedUrl(url, isNested) ??
-    parseHostedUrl(
-      (await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout
-        .toString()
-        .trim(),
-      isNested,
-    )
-  );
+  const configured = parseHostedUrl(url, isNested);
+  if (configured !== null) return configured;
+  const { stdout } = await asUser(repository, ['git', 'remote', 'get-url', '--', remote]);
+  return parseHostedUrl(stdout.toString().trim(), isNested);
 }
 
 /** With `isNested`, the owner may be a group within groups, as on GitLab. */
 function parseHostedUrl(url: string, isNested: boolean): HostedRepository | null {
-  const [, host, owner, name] =
-    /^(?:(?:https?|ssh|git):\/\/)?(?:[^@/]+@)?(\w[\w.-]*)(?::\d+\/|:\/?|(?<=:\/\/.*)\/)([\w.-]+(?:\/[\w.-]+)*)\/([\w.-]+?)(?:\.git)?\/?$/.exec(
-      url,
-    ) ?? [];
-  if (host === undefined || (!isNested && owner!.includes('/'))) return null;
+  const [, host, owner, name] = HOSTED_URL.exec(url) ?? [];
+  if (host === undefined || owner === undefined) return null;
+  if (!isNested && owner.includes('/')) return null;
+
   // An SSH alias such as `github-work` is not a real host, so assume GitHub.
   const isDefault = !/\.[a-z]+$/i.test(host) || /(^|\.)github\.com$/i.test(host);
-  return { owner: owner!, name: `${isDefault ? '' : `${host}/`}${owner}/${name}` };
+  const prefix = isDefault ? '' : `${host}/`;
+  return { owner, name: `${prefix}${owner}/${name}` };
 }

@@ -37,8 +37,15 @@ const STATUSES: Readonly<Record<string, string>> = {
 
 type Task = work.TaskRecord;
 
+interface DescribedTask {
+  readonly title: string;
+  /** Its row in the table of several tasks. */
+  readonly row: string;
+  readonly text: TaskText;
+}
+
 /**
- * Describes the landed work of a run. With `task`, describes only that task and its follow-ups,
+ * Describes the ready work of a run. With `task`, describes only that task and its follow-ups,
  * whose `follows` names it. Pass `verdicts` if the proposed commit was checked separately from the
  * run. `earlier` is what other runs did for the run's only task.
  */
@@ -51,32 +58,11 @@ export function pullRequestText(
   const tasks = all.filter(
     ({ spec, follows }) => task === undefined || (follows ?? spec.id) === originalId,
   );
-  const landed = tasks.filter(({ state }) => state === READY);
-  const originals = landed.filter(({ follows }) => follows === undefined);
+  const ready = tasks.filter(({ state }) => state === READY);
+  const originals = ready.filter(({ follows }) => follows === undefined);
 
-  const fitting = (items: readonly string[], charsMax: number): string[] => {
-    let chars = 0;
-    const shown = items.filter((item) => (chars += item.length + 1) <= charsMax);
-    const rest = `\n${items.length - shown.length} more: \`skein runs show ${run.spec.run}\`\n`;
-    return shown.length === items.length ? shown : [...shown, rest];
-  };
-  const section = (
-    heading: string,
-    items: readonly string[],
-    charsMax = LIST_CHARS_MAX,
-  ): string[] =>
-    items.length === 0 ? [] : [`${heading}\n\n${fitting(items, charsMax).join('\n').trimEnd()}\n`];
-  const taskSections = (
-    { explanation, evidence, attention }: TaskText,
-    level: string,
-  ): string[] => [
-    ...fitting(explanation, PART_CHARS_MAX),
-    ...section(`${level} Evidence`, evidence, PART_CHARS_MAX),
-    ...section(`${level} What to look at`, attention, PART_CHARS_MAX),
-  ];
-
-  const described = originals.map(({ spec: { id, title } }) => {
-    const own = landed.filter(({ spec, follows }) => (follows ?? spec.id) === id);
+  const described = originals.map(({ spec: { id, title } }): DescribedTask => {
+    const own = ready.filter(({ spec, follows }) => (follows ?? spec.id) === id);
     const rounds = [...earlier, ...readyRounds(own)];
     const { completion = '', evidence } = rounds.at(-1) ?? {};
     const row = `| ${escapeMarkdown(title)} | ${escapeMarkdown(labelText(completion, evidence))} |`;
@@ -86,36 +72,26 @@ export function pullRequestText(
       text: describeRounds(title, rounds, own.filter(isPlainMerge).flatMap(taskNotes)),
     };
   });
-  const severalTasks = (): string[] => {
-    const table = ['| Task | Evidence |', '|---|---|', ...described.map(({ row }) => row)];
-    const parts = described.map(({ title, text }) =>
-      [`## ${inlineProse(title)}\n`, ...taskSections(text, '###')].join('\n'),
-    );
-    return [...fitting(table, LIST_CHARS_MAX), '', ...fitting(parts, TASKS_CHARS_MAX)];
-  };
 
-  const checked = landed.filter((each) => each.verdicts.length > 0);
-  const checks =
-    verdicts ??
-    (checked.find(({ commit }) => commit === run.tip) ?? checked.at(-1))?.verdicts ??
-    [];
-  const notLanded = tasks.flatMap(({ state, follows, spec }) =>
-    state === READY || follows !== undefined ? [] : `- ${inlineProse(spec.title)}`,
-  );
-  const carried = (run.spec.skipped ?? []).flatMap((skipped) =>
-    skipped.carried === undefined
-      ? []
-      : `- ${inlineProse(skipped.title)} (${skipped.commit.slice(0, 9)})`,
-  );
+  const checked = ready.filter((record) => record.verdicts.length > 0);
+  const lastChecked = checked.find(({ commit }) => commit === run.tip) ?? checked.at(-1);
+  const checks = verdicts ?? lastChecked?.verdicts ?? [];
+  const notReady = tasks
+    .filter(({ state, follows }) => state !== READY && follows === undefined)
+    .map(({ spec }) => `- ${inlineProse(spec.title)}`);
+  const carried = (run.spec.skipped ?? [])
+    .filter((skipped) => skipped.carried !== undefined)
+    .map((skipped) => `- ${inlineProse(skipped.title)} (${skipped.commit.slice(0, 9)})`);
 
+  const isWholeRun = task === undefined;
+  const cost = costText(run, isWholeRun ? null : tasks);
+  const layout = new Layout(run.spec.run);
   const body = [
-    ...(described.length > 1
-      ? severalTasks()
-      : described.flatMap(({ text }) => taskSections(text, '##'))),
-    ...section('## Also included, from earlier runs', task === undefined ? carried : []),
-    ...section('## Not included', notLanded),
-    ...section('## Checks', checks.length === 0 ? ['- none ran'] : checks.map(checkLine)),
-    `Cost: ${costText(run, task === undefined ? null : tasks)}. Sandbox: ${run.spec.sandbox}. Only the checks listed above were run.`,
+    ...layout.tasks(described),
+    ...layout.section('## Also included, from earlier runs', isWholeRun ? carried : []),
+    ...layout.section('## Not included', notReady),
+    ...layout.section('## Checks', checks.length === 0 ? ['- none ran'] : checks.map(checkLine)),
+    `Cost: ${cost}. Sandbox: ${run.spec.sandbox}. Only the checks listed above were run.`,
   ];
 
   const titles = originals.map(({ spec }) => oneLine(spec.title));
@@ -126,6 +102,53 @@ export function pullRequestText(
   };
 }
 
+/** Arranges Markdown blocks within their limits, and points to the run for what does not fit. */
+class Layout {
+  readonly #run: string;
+
+  constructor(run: string) {
+    this.#run = run;
+  }
+
+  /** Several tasks get a table, and a heading each. */
+  tasks(described: readonly DescribedTask[]): string[] {
+    if (described.length <= 1) return described.flatMap(({ text }) => this.#task(text, '##'));
+
+    const table = ['| Task | Evidence |', '|---|---|', ...described.map(({ row }) => row)];
+    const parts = described.map(({ title, text }) =>
+      [`## ${inlineProse(title)}\n`, ...this.#task(text, '###')].join('\n'),
+    );
+    return [...this.#fit(table, LIST_CHARS_MAX), '', ...this.#fit(parts, TASKS_CHARS_MAX)];
+  }
+
+  section(heading: string, items: readonly string[], charsMax = LIST_CHARS_MAX): string[] {
+    if (items.length === 0) return [];
+    return [`${heading}\n\n${this.#fit(items, charsMax).join('\n').trimEnd()}\n`];
+  }
+
+  #task({ explanation, evidence, attention }: TaskText, level: string): string[] {
+    return [
+      ...this.#fit(explanation, PART_CHARS_MAX),
+      ...this.section(`${level} Evidence`, evidence, PART_CHARS_MAX),
+      ...this.section(`${level} What to look at`, attention, PART_CHARS_MAX),
+    ];
+  }
+
+  #fit(items: readonly string[], charsMax: number): string[] {
+    const shown: string[] = [];
+    let chars = 0;
+    for (const item of items) {
+      chars += item.length + 1;
+      if (chars > charsMax) break;
+      shown.push(item);
+    }
+
+    const more = items.length - shown.length;
+    if (more > 0) shown.push(`\n${more} more: \`skein runs show ${this.#run}\`\n`);
+    return shown;
+  }
+}
+
 /**
  * Lists the tasks' identities in a hidden comment, because a squash merge may take its message from
  * the description.
@@ -134,17 +157,17 @@ function identityComment(tasks: readonly Task[]): string {
   const lines = tasks.flatMap(({ spec }) =>
     spec.identity === undefined ? [] : `${IDENTITY_TRAILER}: ${spec.identity}`,
   );
-  const rest =
-    lines.length > IDENTITIES_MAX
-      ? [`${lines.length - IDENTITIES_MAX} more are in the commit messages`]
-      : [];
-  return lines.length === 0
-    ? ''
-    : ['', '<!--', ...lines.slice(0, IDENTITIES_MAX), ...rest, '-->', ''].join('\n');
+  if (lines.length === 0) return '';
+
+  const shown = lines.slice(0, IDENTITIES_MAX);
+  const more = lines.length - shown.length;
+  if (more > 0) shown.push(`${more} more are in the commit messages`);
+  return ['', '<!--', ...shown, '-->', ''].join('\n');
 }
 
 function checkLine({ check, status, passed, skipped, notCompared }: work.VerdictSummary): string {
-  const tests = passed === 0 ? '' : ` (${passed} ${passed === 1 ? 'test' : 'tests'} passed)`;
+  const noun = passed === 1 ? 'test' : 'tests';
+  const tests = passed === 0 ? '' : ` (${passed} ${noun} passed)`;
   const gaps = notCompared === undefined ? '' : `; not compared: ${escapeMarkdown(notCompared)}`;
   const skips = skipped === 0 ? '' : `; ${skipped} skipped`;
   return `- ${escapeMarkdown(check)}: ${STATUSES[status] ?? status}${tests}${skips}${gaps}`;
@@ -162,13 +185,17 @@ function costText(run: work.RunRecord, tasks: readonly Task[] | null): string {
   const isEstimate = (attempts ?? Object.values(run.used ?? {})).some(
     (part) => part.isEstimate === true,
   );
+
   const costMax = shownCostLimit(run.spec.limits);
-  const known = `${dollars(spent)}${isEstimate ? ' (estimated)' : ''}`;
+  const known = isEstimate ? `${dollars(spent)} (estimated)` : dollars(spent);
   const cap = costMax === null || tasks !== null ? '' : ` of ${dollars(costMax)}`;
   if (unknown === 0) return `${known}${cap}`;
-  return `unknown${cap}: ${unknown} ${unknown === 1 ? 'attempt' : 'attempts'} reported no cost (known: ${known})`;
+  const noun = unknown === 1 ? 'attempt' : 'attempts';
+  return `unknown${cap}: ${unknown} ${noun} reported no cost (known: ${known})`;
 }
 
 function dollars(micros: number): string {
-  return `$${micros === 0 || micros >= 10_000 ? (micros / 1e6).toFixed(2) : (micros / 1e6).toPrecision(2)}`;
+  const amount = micros / 1e6;
+  const fitsCents = micros === 0 || micros >= 10_000;
+  return fitsCents ? `$${amount.toFixed(2)}` : `$${amount.toPrecision(2)}`;
 }

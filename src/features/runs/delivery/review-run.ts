@@ -15,6 +15,7 @@ import type { Outcome } from '../../../platform/types.ts';
 
 const POLL_MS = 200;
 const COMMENT_MAX = 8000;
+const COMMIT_PREFIX_MIN = 7;
 
 export interface ReviewSite {
   readonly repository: string;
@@ -27,8 +28,8 @@ export interface ReviewSite {
 }
 
 /**
- * Resolves with the run's state once the decision has taken effect: an approved change has landed
- * or failed its checks.
+ * Resolves with the run's state once the decision has taken effect: an approved change is ready
+ * or has failed its checks.
  */
 export async function reviewRun(
   site: ReviewSite,
@@ -39,6 +40,7 @@ export async function reviewRun(
   if (!before.ok) return before;
   const built = await buildReview(site.repository, before.value.view, request);
   if (!built.ok) return built;
+
   const review = built.value;
   const { step, attempts } = findTaskRecord(before.value.view, request.task)!;
   const { fence: attemptNumber } = attempts.at(-1)!;
@@ -47,7 +49,9 @@ export async function reviewRun(
    * session that is just ending ignores a decision, so it is sent again if a new session begins.
    */
   let sentInSession: number | null = null;
-  for (let state = before; ;) {
+  let state = before;
+
+  for (;;) {
     const { view, live } = state.value;
     const task = findTaskRecord(view, request.task)!;
     // The decision has been applied if the task is no longer held. It has also been applied if
@@ -57,6 +61,7 @@ export async function reviewRun(
     if (isApplied && (!live || task.landing === null)) {
       return confirmDecision(view, review, attemptNumber);
     }
+
     if (!live) {
       const resumed = review.decision === 'reject' ? await site.resumeWith?.(review) : undefined;
       if (resumed?.ok === true) {
@@ -67,6 +72,7 @@ export async function reviewRun(
       const ended = await decideByReopening(site, view, review);
       return ended.ok ? confirmDecision(ended.value, review, attemptNumber) : ended;
     }
+
     if (!isApplied && sentInSession !== view.run.sittings) {
       const reply = await sendSigned(site.places, 'review', review);
       if (reply.kind === 'no-answer') {
@@ -77,6 +83,7 @@ export async function reviewRun(
       }
       if (reply.kind === 'answer') sentInSession = view.run.sittings;
     }
+
     await sleep(POLL_MS);
     const next = await site.read();
     if (!next.ok) return next;
@@ -111,11 +118,11 @@ function confirmDecision(
   const { state, attempts } = findTaskRecord(view, task)!;
   const { approval, violations } = attempts.find((attempt) => attempt.fence === attemptNumber)!;
   const rejection = violations.find(({ rule }) => rule === 'rejected-in-review');
-  const recorded =
-    decision === 'approve'
-      ? approval !== undefined
-      : rejection !== undefined && comment.startsWith(rejection.detail);
-  if (recorded) return { ok: true, value: view };
+  const isApproved = approval !== undefined;
+  const isRejected = rejection !== undefined && comment.startsWith(rejection.detail);
+  const isRecorded = decision === 'approve' ? isApproved : isRejected;
+  if (isRecorded) return { ok: true, value: view };
+
   return refuse({
     kind: 'refused',
     what: `another decision about task ${task} came first; the task is now ${state}`,
@@ -134,16 +141,14 @@ async function decideByReopening(
     const what = `run ${review.run} was interrupted, and opening it would restart its agents`;
     return refuse({ kind: 'refused', what, next, step: { action: 'resume-run', run: review.run } });
   }
-  const policy = (await import('../../../platform/policy/policy.ts')).activePolicyReference(
-    site.repository,
-  );
+
+  const { activePolicyReference } = await import('../../../platform/policy/policy.ts');
+  const policy = activePolicyReference(site.repository);
   const dismissed = await dismissedField(site.repository, view, review.task);
-  const live = await site.open(view, {
-    ...review,
-    reopen: true,
-    ...dismissed,
-    ...(policy === null ? {} : { policy }),
-  });
+  const reopening: work.Review = { ...review, reopen: true, ...dismissed };
+  if (policy !== null) reopening.policy = policy;
+
+  const live = await site.open(view, reopening);
   return live.ok ? { ok: true, value: await live.value.ended } : live;
 }
 
@@ -170,11 +175,12 @@ async function buildReview(
       ...nextStep('review', run),
     });
   }
+
   const change = task.attempts.at(-1)!.change!;
-  if (
-    request.change !== undefined &&
-    (request.change.length < 7 || !change.startsWith(request.change))
-  ) {
+  const reviewed = request.change;
+  const isOtherChange =
+    reviewed !== undefined && (reviewed.length < COMMIT_PREFIX_MIN || !change.startsWith(reviewed));
+  if (isOtherChange) {
     const what = `task ${request.task} holds another change than the one that you reviewed`;
     return refuse({
       kind: 'refused',
@@ -183,6 +189,7 @@ async function buildReview(
       step: { action: 'review', run, task: request.task },
     });
   }
+
   if (decision === 'reject' && comment.trim() === '') {
     return refuse({
       kind: 'usage',
@@ -198,6 +205,7 @@ async function buildReview(
       next: 'shorten it',
     });
   }
+
   const by = await resolvePersonName(repository, request.by);
   return {
     ok: true,

@@ -55,13 +55,11 @@ export async function selectTasks(
     repository,
     view,
     graph,
-    {
-      asIs: graph.originals(asIs),
-      destination,
-    },
+    { asIs: graph.originals(asIs), destination },
   );
 
-  const asked = named.length === 0 ? new Set(graph.titles.keys()) : graph.originals(named);
+  const isWholeRun = named.length === 0;
+  const asked = isWholeRun ? new Set(graph.titles.keys()) : graph.originals(named);
   const related = graph.withNeeds(asked);
   const wanted = withNeeds ? related : asked;
   const ready = view.tasks.filter((task) => task.state === READY && wanted.has(originalId(task)));
@@ -71,19 +69,18 @@ export async function selectTasks(
 
   const withheld = [...graph.titles].flatMap(([task, title]) => {
     const objection = related.has(task) ? objections.get(task) : undefined;
-    return objection === undefined
-      ? []
-      : { task, title, reason: objection.reason, detail: objection.detail };
+    if (objection === undefined) return [];
+    return { task, title, reason: objection.reason, detail: objection.detail };
   });
+  const unfinished = isWholeRun ? unfinishedTasks(view) : [];
+  const isAllWithheld = withheld.length > 0 && kept.length === 0;
+
   return {
     tasks: [...kept, ...notReady],
-    leftOut: [...withheld, ...(named.length === 0 ? unfinishedTasks(view) : [])],
+    leftOut: [...withheld, ...unfinished],
     withheld,
     isBranchDeliverable: !hasUndelivered,
-    isRefused:
-      named.length === 0
-        ? withheld.length > 0 && kept.length === 0
-        : withheld.some(({ task }) => asked.has(task)),
+    isRefused: isWholeRun ? isAllWithheld : withheld.some(({ task }) => asked.has(task)),
     notes: takenAsIs
       .filter((id) => kept.includes(id))
       .map((id) => `${id} is taken as it was before the last reply`),
@@ -119,6 +116,7 @@ export async function confirmSelection(
       ...nextStep('list-runs'),
     });
   }
+
   const selection = await selectTasks(repository, now, request);
   if (selection.isRefused) {
     throw withheldError(
@@ -131,12 +129,9 @@ export async function confirmSelection(
   // A quick correction is ready again by now, but is not among the commits that were checked.
   const rounds = groupRounds(now.tasks);
   for (const [id, before] of groupRounds(view.tasks)) {
-    if (
-      !selection.tasks.includes(id) ||
-      countReplies(rounds.get(id)!.at(-1)!) === countReplies(before.at(-1)!)
-    ) {
-      continue;
-    }
+    if (!selection.tasks.includes(id)) continue;
+    const after = rounds.get(id)!;
+    if (countReplies(after.at(-1)!) === countReplies(before.at(-1)!)) continue;
     throw new ProblemError({
       kind: 'refused',
       what: `task ${id} has received a reply meanwhile, so its earlier version is not delivered`,
@@ -147,11 +142,9 @@ export async function confirmSelection(
 
 /** The ready tasks of earlier runs that these tasks were built on. */
 export function carriedTasks({ run, tasks }: RunView, named: readonly string[]): string[] {
-  const originals = new Set(
-    tasks.flatMap((task) => (named.includes(task.spec.id) ? originalId(task) : [])),
-  );
+  const originals = new Set(tasks.filter(({ spec }) => named.includes(spec.id)).map(originalId));
   return (run.spec.skipped ?? []).flatMap(({ carried }) =>
-    carried?.neededBy.some((one) => originals.has(one)) ? carried.tasks : [],
+    carried?.neededBy.some((id) => originals.has(id)) ? carried.tasks : [],
   );
 }
 

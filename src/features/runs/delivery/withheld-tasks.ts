@@ -52,7 +52,8 @@ export async function findWithheldTasks(
   const dismissed = await dismissedTasks(repository, view);
   const conversations = groupRounds(view.tasks);
   for (const [id, rounds] of conversations) {
-    const objection = rounds[0]!.state === READY ? objectionTo(rounds, dismissed.has(id)) : null;
+    if (rounds[0]?.state !== READY) continue;
+    const objection = objectionTo(rounds, dismissed.has(id));
     if (objection?.reason === 'not-corrected' && asIs.has(id)) takenAsIs.push(id);
     else if (objection !== null) objections.set(id, objection);
   }
@@ -63,9 +64,11 @@ export async function findWithheldTasks(
   if (objections.size === 0) return { objections, hasUndelivered: false, takenAsIs };
 
   const delivered = await findDelivered(repository, view, destination);
-  const isDelivered = (id: string): boolean =>
-    conversations.has(id) &&
-    ownCommits(conversations.get(id)!).every((round) => delivered.has(round));
+  const isDelivered = (id: string): boolean => {
+    const rounds = conversations.get(id);
+    return rounds !== undefined && ownCommits(rounds).every((round) => delivered.has(round));
+  };
+
   // By task that the destination must not get, the decision that this goes back to.
   const blockers = new Map<string, string>();
   for (const [id, { reason, cause }] of objections) {
@@ -96,18 +99,13 @@ export async function findDelivered(
 ): Promise<Set<string>> {
   const tip = revision === undefined ? null : await resolveCommit(io, repository, revision);
   if (tip === null) return new Set();
-  const commits = new Map(
-    tasks.flatMap(({ spec, commit, merge }) =>
-      commit === null || merge ? [] : [[spec.id, commit]],
-    ),
-  );
-  const found = await findTasksOn(
-    io,
-    repository,
-    run.spec.run,
-    { base: run.spec.base, tasks: commits },
-    tip,
-  );
+
+  const commits = new Map<string, string>();
+  for (const { spec, commit, merge } of tasks) {
+    if (commit !== null && !merge) commits.set(spec.id, commit);
+  }
+  const { run: runId, base } = run.spec;
+  const found = await findTasksOn(io, repository, runId, { base, tasks: commits }, tip);
   return new Set([...found].flatMap(([task, presence]) => (presence === 'reverted' ? [] : task)));
 }
 
@@ -119,9 +117,8 @@ function objectionTo(rounds: Rounds, isDismissed: boolean): Objection | null {
 
   // A merge corrects nothing, unless a person has replied to it.
   const before = rounds.at(-2) ?? newest;
-  if (merge !== undefined && newest.edit == null && countReplies(newest) === countReplies(before)) {
-    return null;
-  }
+  const hasPersonActed = newest.edit != null || countReplies(newest) !== countReplies(before);
+  if (merge !== undefined && !hasPersonActed) return null;
 
   const sentBack = (reason: Objection['reason'], detail: string): Objection => ({
     reason,
@@ -177,9 +174,9 @@ async function objectionToCarried(
 
 /** The ids of the finished rounds with work of the task's own, which a merge does not have. */
 function ownCommits(rounds: Rounds): string[] {
-  return rounds.flatMap(({ spec, state, merge }) =>
-    state === READY && merge === undefined ? spec.id : [],
-  );
+  return rounds
+    .filter(({ state, merge }) => state === READY && merge === undefined)
+    .map(({ spec }) => spec.id);
 }
 
 /** A follow-up inherits the messages of the earlier rounds. */

@@ -52,9 +52,10 @@ export interface BudgetRequest {
  */
 export async function reserveDailyBudget(
   { path, runs }: DailyBudgetStore,
-  { run, amount, least, shareMin, again = 'repeat the command with' }: BudgetRequest,
+  request: BudgetRequest,
   max: number,
 ): Promise<Outcome<number>> {
+  const { run, amount, least, shareMin } = request;
   return updateSharedState<Outcome<number>>(path, async (before) => {
     const now = Date.now();
     const state = { ...before };
@@ -73,24 +74,7 @@ export async function reserveDailyBudget(
     const used = shareMin === undefined ? stored : stored.flatMap(withoutDefaultLimit);
     const left = max - used.reduce((sum, [, { spent, open }]) => sum + spent + open, 0);
     if (left < Math.max(1, least)) {
-      const details = used.map(([each, { spent, open }]) => {
-        const reservedNote = open > 0 ? `, and has reserved ${usd(open)} more` : '';
-        return `run ${each} has spent ${usd(spent)}${reservedNote}`;
-      });
-      const releasedAt = new Date(
-        Math.min(...used.map(([each, { at, lastAt = at }]) => (recorded.has(each) ? at : lastAt))) +
-          DAY_MS,
-      );
-      const rest =
-        left <= 0
-          ? 'is spent or reserved'
-          : `has ${usd(left)} left, too little for one attempt, which needs ${usd(least)}`;
-      const what = `the daily budget of ${usd(max)} ${rest}`;
-      const time = `${String(releasedAt.getHours()).padStart(2, '0')}:${String(releasedAt.getMinutes()).padStart(2, '0')}`;
-      const raise = `${again} --max-cost-day ${suggestedUsd(max, Math.max(1, least) - left)}`;
-      const wait =
-        used.length === 0 ? [] : [`the oldest spending leaves the 24-hour window at ${time}`];
-      return [null, refuse({ kind: 'policy', what, details: [...details, ...wait], next: raise })];
+      return [null, refuseReservation(request, { max, left, used, recorded })];
     }
 
     const available =
@@ -110,6 +94,41 @@ export async function reserveDailyBudget(
       what: `the daily budget cannot be read: ${error.message}`,
       next: '',
     });
+  });
+}
+
+interface Usage {
+  readonly max: number;
+  readonly left: number;
+  readonly used: readonly [run: string, use: BudgetUse][];
+  /** The runs that still have records. */
+  readonly recorded: ReadonlySet<string>;
+}
+
+/** Says who has used the budget, when some of it is released, and how to raise it. */
+function refuseReservation(
+  { least, again = 'repeat the command with' }: BudgetRequest,
+  { max, left, used, recorded }: Usage,
+): Outcome<never> {
+  const details = used.map(([run, { spent, open }]) => {
+    const reservedNote = open > 0 ? `, and has reserved ${usd(open)} more` : '';
+    return `run ${run} has spent ${usd(spent)}${reservedNote}`;
+  });
+  if (used.length > 0) {
+    const spentAt = used.map(([run, { at, lastAt = at }]) => (recorded.has(run) ? at : lastAt));
+    const releasedAt = new Date(Math.min(...spentAt) + DAY_MS);
+    const hours = String(releasedAt.getHours()).padStart(2, '0');
+    const minutes = String(releasedAt.getMinutes()).padStart(2, '0');
+    details.push(`the oldest spending leaves the 24-hour window at ${hours}:${minutes}`);
+  }
+
+  const tooLittle = `has ${usd(left)} left, too little for one attempt, which needs ${usd(least)}`;
+  const state = left <= 0 ? 'is spent or reserved' : tooLittle;
+  return refuse({
+    kind: 'policy',
+    what: `the daily budget of ${usd(max)} ${state}`,
+    details,
+    next: `${again} --max-cost-day ${suggestedUsd(max, Math.max(1, least) - left)}`,
   });
 }
 
@@ -179,16 +198,17 @@ function entriesFromRecords(
   const before = state[run];
   const { startedAt, sittings } = view.run;
   const use = { ...budgetUseByRun(view, isLive, now), startedAt, lastAt: lastActive(view, now) };
+
   // A live process has just reserved for this run, but its session is not in the records yet. Keep
   // that reservation.
   if (before?.taken?.sittings === sittings && before.open > 0) {
     return { [run]: { ...use, open: before.open, taken: before.taken } };
   }
+
+  const entry = isLive && host !== undefined ? { ...use, host } : use;
   const isNumberReused = before?.startedAt !== undefined && before.startedAt !== startedAt;
-  return {
-    ...(isNumberReused ? { [droppedKey(run, before.at)]: { ...before, open: 0 } } : {}),
-    [run]: { ...use, ...(isLive && host !== undefined ? { host } : {}) },
-  };
+  if (!isNumberReused) return { [run]: entry };
+  return { [droppedKey(run, before.at)]: { ...before, open: 0 }, [run]: entry };
 }
 
 const droppedKey = (run: string, at: Millis): string =>
@@ -201,26 +221,25 @@ const droppedKey = (run: string, at: Millis): string =>
 export function budgetUseByRun(view: RunView, isLive: boolean, now: Millis): BudgetUse {
   const { run, tasks } = view;
   const since = now - DAY_MS;
-  const paid = tasks
-    .flatMap(({ attempts }) => attempts)
-    .filter(({ cost }) => cost !== null && cost > 0);
+  const dated: { cost: number; at: Millis }[] = [];
+  for (const { cost, endedAt } of tasks.flatMap(({ attempts }) => attempts)) {
+    if (cost !== null && cost > 0 && endedAt !== null) dated.push({ cost, at: endedAt });
+  }
+
   // Spending outside finished attempts (reviews, queued changes, running agents) is dated at the
   // run's last activity.
-  const dated = paid.flatMap(({ cost, endedAt }) =>
-    endedAt === null ? [] : [{ cost: cost!, at: endedAt }],
-  );
   const rest = spentBy(view) - dated.reduce((sum, { cost }) => sum + cost, 0);
   const recent = [...dated, { cost: rest, at: lastActive(view, now) }].filter(
     ({ cost, at }) => cost > 0 && at > since,
   );
+
   const { agents, reviewer, limits } = run.spec;
   const maySpend = isLive && !isFree(reviewer === undefined ? agents : [...agents, reviewer]);
+  const isDefaultLimit = maySpend && limits.costMax === null && limits.day === undefined;
   return {
     spent: recent.reduce((sum, { cost }) => sum + cost, 0),
     open: maySpend ? Math.max(0, (costLimit(limits) ?? 0) - spentBy(view)) : 0,
-    ...(maySpend &&
-      limits.costMax === null &&
-      limits.day === undefined && { isDefaultLimit: true }),
+    ...(isDefaultLimit && { isDefaultLimit }),
     at: recent.reduce((first, { at }) => Math.min(first, at), now),
   };
 }

@@ -38,7 +38,7 @@ import { placeholderNotes } from '../agents/io/shell-line.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { templateProblem } from '../delivery/core/commit-message.ts';
-import { makePlan } from './core/plan.ts';
+import { makePlan, type Plan } from './core/plan.ts';
 import { sortByDependencies } from '../tasks/core/task-order.ts';
 import { screeningSettings } from '../verdict/screening-settings.ts';
 import { agentSandboxProblem } from '../workspace/agent-sandbox.ts';
@@ -107,6 +107,7 @@ export async function prepare(
   const agents = await resolveAgents(withSenior(request), request, path);
   const reproducers = await resolveAgents(evidence.value.reserved, request, path);
   const userAgents = agents.ok && reproducers.ok ? [...agents.value, ...reproducers.value] : [];
+
   const tasks = await readRemainingTasks(io, checkedOut, request, directory, {
     agents: userAgents,
     ...evidence.value.settings,
@@ -145,6 +146,7 @@ export async function prepare(
   if (access?.ok === false) return access;
   const grants = await withIncludedFiles(access?.value, opened.top);
   if (!grants.ok) return grants;
+
   // Only a limit that the user set refuses a script that reports no cost.
   const ownLimits = costDayFrom === 'default' ? { ...request, costDayMax: null } : request;
   const costProblem = unknownCostProblem([...userAgents, ...reviewers.value], ownLimits);
@@ -198,26 +200,8 @@ export async function prepare(
     sandbox,
   };
   const detected = await detectForRun(opened.top, tree, config, request.setup ?? null, path);
-  // A linter that cannot run only gets a note, but a command without its package manager or tests
-  // that nothing runs refuse the run.
-  const fatal = detected.missingManager;
-  if (fatal !== null) {
-    return refuse({
-      kind: 'missing',
-      what: fatal.cause,
-      details: detected.unavailable.map((each) => `${each.check}: ${each.cause}`),
-      next: fatal.todo,
-    });
-  }
-  const { refusal, composeServices } = detected;
-  if (refusal !== null && request.allow?.includes('unusable-check') !== true) {
-    return refuse({
-      kind: 'missing',
-      what: refusal.what,
-      details: refusal.details,
-      next: refusal.next,
-    });
-  }
+  const usable = checkDetected(detected, request);
+  if (!usable.ok) return usable;
 
   const agentProblem = await agentSandboxProblem([...userAgents, ...reviewers.value], sandbox);
   if (agentProblem !== null) return { ok: false, problem: agentProblem };
@@ -237,51 +221,16 @@ export async function prepare(
   const goals = goalPlan.value;
   const checks = [...detected.checks, ...goals.checks];
 
-  // A task's `mends` names a check that the task must improve. Find a task that names an unknown
-  // check.
-  const taskWithUnknownCheck = tasks.value.list.find(
-    ({ mends }) =>
-      mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
-  );
-  if (taskWithUnknownCheck !== undefined) {
-    return refuse({
-      kind: 'missing',
-      what: `task ${taskWithUnknownCheck.id} repairs "${taskWithUnknownCheck.mends}", which is not a check of this run`,
-      details: checks.map(({ name }) => `check: ${name}`),
-      next: 'name one of these checks after repairs:',
-    });
-  }
+  const repairs = checkRepairs(tasks.value.list, checks);
+  if (!repairs.ok) return repairs;
 
   const isOpenEnded = !hasTasks || goals.probes.length > 0;
-  const concurrency = defaultConcurrency();
-  const limits: work.Limits = {
-    agentsMax: request.agentsMax ?? concurrency.agentsMax,
-    // Concurrent runs on this machine share the default agent limit.
-    ...(request.agentsMax === null ? { agentsShared: true } : {}),
-    checksMax: request.checksMax ?? concurrency.checksMax,
-    ...(request.checksMax === null ? { checksAdapt: true } : {}),
-    attemptsMax: request.attemptsMax ?? ATTEMPTS,
-    wallTime: request.wallTimeMs ?? (isOpenEnded ? OPEN_ENDED_TIME_MS : NO_TIME_LIMIT_MS),
-    costMax: request.costMax,
-    // The start lowers `ceiling` to what other runs have left of the budget.
-    ...(costDayMax === null
-      ? {}
-      : {
-          day: { max: costDayMax, ceiling: costDayMax, ...(costDayFrom && { from: costDayFrom }) },
-        }),
-    ...mergeAllowances(
-      defaultAllowances(request.costMax),
-      request.allowances ?? NO_ALLOWANCES,
-      request.costMax,
-    ),
-  };
+  const limits = resolveLimits(request, isOpenEnded);
 
   // If no agent was given, ignore the agents that tasks name, so that the work can still be planned
   // and simulated.
-  const planned =
-    agents.value.length > 0
-      ? tasks.value.list
-      : tasks.value.list.map((task) => ({ ...task, agent: null }));
+  let planned = tasks.value.list;
+  if (agents.value.length === 0) planned = planned.map((task) => ({ ...task, agent: null }));
   const { durations, failures, hasTaughtMemories } = await loadPlanningHistory(
     opened.top,
     tasks.value.list,
@@ -305,10 +254,10 @@ export async function prepare(
   }
 
   const byId = new Map(markCritical(placed.value.tasks, plan).map((task) => [task.id, task]));
-  const ordered = sortByDependencies(plan.order.map((id) => byId.get(id)!)).map((task) => ({
-    ...task,
-    ...(failures.has(task.id) && { earlierFailure: failures.get(task.id)! }),
-  }));
+  const ordered = sortByDependencies(plan.order.map((id) => byId.get(id)!)).map((task) => {
+    const earlierFailure = failures.get(task.id);
+    return earlierFailure === undefined ? { ...task } : { ...task, earlierFailure };
+  });
 
   const setup = request.setup ?? detected.setup;
   const jobsNotRun = omissionLines(detected.jobs);
@@ -316,12 +265,12 @@ export async function prepare(
     repository: opened.top,
     base: opened.head,
     baseTree: opened.headTree,
-    ...(start === undefined ? {} : { userBase: checkedOut.head }),
+    ...(start && { userBase: checkedOut.head }),
     tasks: ordered,
-    ...(skipped.length === 0 ? {} : { skipped: [...skipped] }),
+    ...(skipped.length > 0 && { skipped: [...skipped] }),
     agents: [...userAgents, ...goals.agents],
     checks,
-    ...(request.jobs === undefined ? {} : { jobs: [...request.jobs] }),
+    ...(request.jobs && { jobs: [...request.jobs] }),
     ...(jobsNotRun.length > 0 && { jobsNotRun }),
     probes: [...goals.probes],
     services: [...goals.services],
@@ -331,33 +280,33 @@ export async function prepare(
     passEnv: [...request.passEnv],
     planHash: plan.hash,
     ...routing.value,
-    ...(request.scopes === undefined || request.scopes.length === 0
-      ? {}
-      : { scopes: [...request.scopes] }),
-    ...(request.allow === undefined ? {} : { allow: [...request.allow] }),
-    ...screening.value,
-    ...evidence.value.settings,
-    ...(reviewers.value[0] === undefined ? {} : { reviewer: reviewers.value[0] }),
-    ...(grants.value === undefined ? {} : { access: grants.value }),
-    ...(composeServices.length > 0 && {
-      access: { read: [], files: [], services: [], ...grants.value, composeServices },
-    }),
-    ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
-    ...(directory === '' ? {} : { directory }),
-    ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
-    ...((await usesConventionalCommits(tree)) && { conventionalCommits: true as const }),
-    ...(request.attachments === undefined
-      ? {}
-      : { attachments: resolve(request.cwd, request.attachments) }),
-    ...images.value.field,
-    ...(request.commitAsUser === true ? { commitAsUser: true as const } : {}),
-    ...(request.failOn === undefined ? {} : { failOn: request.failOn }),
-    ...(request.questions === false ? { questions: false as const } : {}),
-    ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
+  if (request.scopes?.length) spec.scopes = [...request.scopes];
+  if (request.allow !== undefined) spec.allow = [...request.allow];
+  Object.assign(spec, screening.value, evidence.value.settings);
+  if (reviewers.value[0] !== undefined) spec.reviewer = reviewers.value[0];
 
-  const exposed =
-    userAgents.length === 0 || spec.sandbox !== 'none' ? undefined : await findExposedServer(spec);
+  const { composeServices } = detected;
+  if (grants.value !== undefined) spec.access = grants.value;
+  if (composeServices.length > 0) {
+    spec.access = { read: [], files: [], services: [], ...grants.value, composeServices };
+  }
+
+  if (opened.branch !== null) spec.baseBranch = opened.branch.replace('refs/heads/', '');
+  if (directory !== '') spec.directory = directory;
+  if (request.commitMessage !== undefined) spec.commitMessage = request.commitMessage;
+  if (await usesConventionalCommits(tree)) spec.conventionalCommits = true;
+  if (request.attachments !== undefined) {
+    spec.attachments = resolve(request.cwd, request.attachments);
+  }
+  Object.assign(spec, images.value.field);
+  if (request.commitAsUser === true) spec.commitAsUser = true;
+  if (request.failOn !== undefined) spec.failOn = request.failOn;
+  if (request.questions === false) spec.questions = false;
+  if (request.waitForUsageLimit === false) spec.waitForUsageLimit = false;
+
+  const hasUnsandboxedAgents = userAgents.length > 0 && spec.sandbox === 'none';
+  const exposed = hasUnsandboxedAgents ? await findExposedServer(spec) : undefined;
   if (exposed !== undefined) {
     return refuse({
       kind: 'missing',
@@ -366,16 +315,150 @@ export async function prepare(
     });
   }
 
-  const critical = new Set(plan.criticalPath);
-  const rows = new Map(plan.rows.map((row) => [row.id, row]));
-  const routed =
-    spec.routing === undefined
-      ? spec
-      : { ...spec, agents: [...(await withStandings(spec.agents))] };
+  let routed = spec;
+  if (spec.routing !== undefined) {
+    routed = { ...spec, agents: [...(await withStandings(spec.agents))] };
+  }
   const firstRoute = firstRoutes(routed);
   const costRefusal = firstAttemptProblem(routed);
-  const view: PlanView = {
-    tasks: ordered.map((task, order) => ({
+  const view = toPlanView(plan, spec, firstRoute);
+
+  const unavailableSandbox = await sandboxProblem(sandbox);
+  const explainsCommitStyle =
+    spec.conventionalCommits === true && spec.commitMessage === undefined && ordered.length > 0;
+  const exposesKey = identity?.value?.signs === true && sandbox !== 'full';
+  const notes = [
+    ...tasks.value.notes,
+    ...placed.value.notes,
+    ...reviewer.notes,
+    ...userAgents.flatMap((agent) => modelNote(agent, isUnpriced(agent, process.env)) ?? []),
+    ...[...userAgents, ...reviewers.value].flatMap((agent) => modelAgentNotes(agent, sandbox)),
+    ...userAgents.flatMap((agent) => presetNotes(agent, sandbox)),
+    // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's
+    // name.
+    ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
+    ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),
+    ...(hasTaughtMemories ? mcpNotes(userAgents) : []),
+    ...costNotes(spec),
+    ...(costRefusal === null ? [] : [costRefusal.what]),
+    ...(explainsCommitStyle ? [CONVENTIONAL_NOTE] : []),
+    ...hiddenLoginNotes(spec, process.env),
+    ...(await settingsLeftBehindNotes(spec)),
+    ...(exposesKey ? [EXPOSED_KEY_NOTE] : []),
+    ...opened.notes,
+    ...serviceNotes(spec),
+    ...grantedServiceNotes(spec),
+    ...detected.notes,
+    ...goals.notes,
+    ...detected.unavailable.map(unavailableNote),
+    ...(await sandboxNotes(sandbox, unavailableSandbox)),
+  ];
+
+  const agentsFound = found
+    .filter(({ name }) => !requestedSpecs.has(name))
+    .map(({ name }) => ({ name, command: plannedPresetCommand(name, spec) }));
+  return {
+    ok: true,
+    value: {
+      spec,
+      ...(costDayMax !== null && { costDayMax }),
+      ...(spec.images && { images: images.value.contents }),
+      plan: view,
+      commands: plannedCommands(spec, request.machines ?? []),
+      jobs: detected.jobs,
+      machines: request.machines ?? [],
+      agentsFound,
+      notes,
+      unavailable: detected.unavailable,
+      ...(unavailableSandbox && { refusal: unavailableSandbox }),
+      ...(costRefusal && { costRefusal }),
+    },
+  };
+}
+
+/**
+ * A linter that cannot run only gets a note, but a command without its package manager or tests
+ * that nothing runs refuse the run.
+ */
+function checkDetected(
+  detected: Awaited<ReturnType<typeof detectForRun>>,
+  request: RunRequest,
+): Outcome<null> {
+  const fatal = detected.missingManager;
+  if (fatal !== null) {
+    return refuse({
+      kind: 'missing',
+      what: fatal.cause,
+      details: detected.unavailable.map(({ check, cause }) => `${check}: ${cause}`),
+      next: fatal.todo,
+    });
+  }
+
+  const { refusal } = detected;
+  if (refusal !== null && request.allow?.includes('unusable-check') !== true) {
+    return refuse({
+      kind: 'missing',
+      what: refusal.what,
+      details: refusal.details,
+      next: refusal.next,
+    });
+  }
+  return { ok: true, value: null };
+}
+
+/** A task's `mends` names a check that the task must improve, which the run must have. */
+function checkRepairs(
+  tasks: readonly work.TaskSpec[],
+  checks: readonly work.CheckSpec[],
+): Outcome<null> {
+  const isKnown = (check: string): boolean =>
+    checks.some(({ name, command }) => name === check || command === check);
+  const task = tasks.find(({ mends }) => mends !== null && !isKnown(mends));
+  if (task === undefined) return { ok: true, value: null };
+
+  return refuse({
+    kind: 'missing',
+    what: `task ${task.id} repairs "${task.mends}", which is not a check of this run`,
+    details: checks.map(({ name }) => `check: ${name}`),
+    next: 'name one of these checks after repairs:',
+  });
+}
+
+function resolveLimits(request: RunRequest, isOpenEnded: boolean): work.Limits {
+  const { agentsMax, checksMax, costMax, costDayMax = null, costDayFrom } = request;
+  const concurrency = defaultConcurrency();
+  const defaultTimeMs = isOpenEnded ? OPEN_ENDED_TIME_MS : NO_TIME_LIMIT_MS;
+
+  let day: work.Limits['day'];
+  if (costDayMax !== null) {
+    // The start lowers `ceiling` to what other runs have left of the budget.
+    day = { max: costDayMax, ceiling: costDayMax };
+    if (costDayFrom) day.from = costDayFrom;
+  }
+
+  return {
+    agentsMax: agentsMax ?? concurrency.agentsMax,
+    // Concurrent runs on this machine share the default agent limit.
+    ...(agentsMax === null && { agentsShared: true }),
+    checksMax: checksMax ?? concurrency.checksMax,
+    ...(checksMax === null && { checksAdapt: true }),
+    attemptsMax: request.attemptsMax ?? ATTEMPTS,
+    wallTime: request.wallTimeMs ?? defaultTimeMs,
+    costMax,
+    ...(day && { day }),
+    ...mergeAllowances(defaultAllowances(costMax), request.allowances ?? NO_ALLOWANCES, costMax),
+  };
+}
+
+function toPlanView(
+  plan: Plan,
+  { tasks, limits }: Prepared['spec'],
+  firstRoute: ReturnType<typeof firstRoutes>,
+): PlanView {
+  const critical = new Set(plan.criticalPath);
+  const rows = new Map(plan.rows.map((row) => [row.id, row]));
+  return {
+    tasks: tasks.map((task, order) => ({
       id: task.id,
       title: task.title,
       order,
@@ -395,64 +478,12 @@ export async function prepare(
     attempts: { least: plan.attemptsLeast, most: plan.attemptsMost, perTask: plan.attemptsPerTask },
     swarm: { worth: plan.swarm, why: plan.verdict },
   };
-
-  const unavailableSandbox = await sandboxProblem(sandbox);
-  const notes = [
-    ...tasks.value.notes,
-    ...placed.value.notes,
-    ...reviewer.notes,
-    ...userAgents.flatMap((agent) => modelNote(agent, isUnpriced(agent, process.env)) ?? []),
-    ...[...userAgents, ...reviewers.value].flatMap((agent) => modelAgentNotes(agent, sandbox)),
-    ...userAgents.flatMap((agent) => presetNotes(agent, sandbox)),
-    // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's
-    // name.
-    ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
-    ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),
-    ...(hasTaughtMemories ? mcpNotes(userAgents) : []),
-    ...costNotes(spec),
-    ...(costRefusal === null ? [] : [costRefusal.what]),
-    ...(spec.conventionalCommits === true && spec.commitMessage === undefined && ordered.length > 0
-      ? [CONVENTIONAL_NOTE]
-      : []),
-    ...hiddenLoginNotes(spec, process.env),
-    ...(await settingsLeftBehindNotes(spec)),
-    ...(identity?.value?.signs === true && sandbox !== 'full' ? [EXPOSED_KEY_NOTE] : []),
-    ...opened.notes,
-    ...serviceNotes(spec),
-    ...grantedServiceNotes(spec),
-    ...detected.notes,
-    ...goals.notes,
-    ...detected.unavailable.map(unavailableNote),
-    ...(await sandboxNotes(sandbox, unavailableSandbox)),
-  ];
-
-  const agentsFound = found.flatMap(({ name }) =>
-    requestedSpecs.has(name) ? [] : [{ name, command: plannedPresetCommand(name, spec) }],
-  );
-  return {
-    ok: true,
-    value: {
-      spec,
-      ...(costDayMax === null ? {} : { costDayMax }),
-      ...(spec.images && { images: images.value.contents }),
-      plan: view,
-      commands: plannedCommands(spec, request.machines ?? []),
-      jobs: detected.jobs,
-      machines: request.machines ?? [],
-      agentsFound,
-      notes,
-      unavailable: detected.unavailable,
-      ...(unavailableSandbox === null ? {} : { refusal: unavailableSandbox }),
-      ...(costRefusal && { costRefusal }),
-    },
-  };
 }
 
 export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][number]): string {
   // These entries name something that checks may need, and not a check.
-  return /^(?:dependencies|npm|pnpm|yarn|bun)$/.test(check)
-    ? `${cause}: ${todo}`
-    : `check ${check} cannot run: ${cause}; ${todo}`;
+  if (/^(?:dependencies|npm|pnpm|yarn|bun)$/.test(check)) return `${cause}: ${todo}`;
+  return `check ${check} cannot run: ${cause}; ${todo}`;
 }
 
 /** Says that the run would be refused, or else what the full sandbox lacks on this machine. */
@@ -487,10 +518,8 @@ export async function resolveAgents(
         next: answer.next,
       });
     }
-    const scopes =
-      choice.scopes === undefined || choice.scopes.length === 0
-        ? {}
-        : { scopes: [...choice.scopes] };
+
+    const scopes = choice.scopes?.length ? { scopes: [...choice.scopes] } : {};
     const card = buildAgentCard(choice);
     if (!card.ok) return card;
     const probed = await probeAgent(answer.agent);
@@ -521,18 +550,20 @@ function unknownCostProblem(
     allowances.agents.find(({ name }) => name === agent)?.cost ??
     allowances.each.cost ??
     null;
-  // A model agent starts anyway, and the run stops at its first unknown cost.
-  const unpriced = agents.find(
-    (agent) =>
-      agent.kind !== 'model' && costLimit(agent.name) !== null && isUnpriced(agent, process.env),
-  );
-  if (unpriced === undefined) return null;
-  return {
-    kind: 'usage',
-    what: `agent ${unpriced.name} does not report its cost, so a cost limit of ${costLimit(unpriced.name)! / 1e6} USD cannot be enforced`,
-    details: [priceRemedy(unpriced.usage !== 'none')],
-    next: 'declare its price, or remove the cost limit',
-  };
+
+  for (const agent of agents) {
+    // A model agent starts anyway, and the run stops at its first unknown cost.
+    if (agent.kind === 'model') continue;
+    const limit = costLimit(agent.name);
+    if (limit === null || !isUnpriced(agent, process.env)) continue;
+    return {
+      kind: 'usage',
+      what: `agent ${agent.name} does not report its cost, so a cost limit of ${limit / 1e6} USD cannot be enforced`,
+      details: [priceRemedy(agent.usage !== 'none')],
+      next: 'declare its price, or remove the cost limit',
+    };
+  }
+  return null;
 }
 
 function unknownAgentProblem(
@@ -543,18 +574,22 @@ function unknownAgentProblem(
   // Planning needs no agent; `skein run` requires one before it starts.
   if (agents.length === 0) return null;
   const known = new Set(agents.map((agent) => agent.name));
-  const wanted = tasks.find((task) => task.agent !== null && !known.has(task.agent));
-  if (wanted === undefined) return null;
-  const defined = request.agentsDefined.includes(wanted.agent!);
-  const what = `task ${wanted.id} requires the agent ${wanted.agent}, which ${defined ? 'is defined in skein.yaml but was not selected' : 'this run does not have'}`;
-  return {
-    kind: 'missing',
-    what,
-    details: [],
-    next: defined
-      ? `add --agent ${wanted.agent}`
-      : `add --agent ${wanted.agent}, or define it under agents: in skein.yaml`,
-  };
+
+  for (const { id, agent } of tasks) {
+    if (agent === null || known.has(agent)) continue;
+    const isDefined = request.agentsDefined.includes(agent);
+    const why = isDefined
+      ? 'is defined in skein.yaml but was not selected'
+      : 'this run does not have';
+    const alternative = isDefined ? '' : ', or define it under agents: in skein.yaml';
+    return {
+      kind: 'missing',
+      what: `task ${id} requires the agent ${agent}, which ${why}`,
+      details: [],
+      next: `add --agent ${agent}${alternative}`,
+    };
+  }
+  return null;
 }
 
 // Shell builtins and keywords, which need not be on the PATH.
@@ -625,9 +660,10 @@ async function missingProgramProblem(
  */
 export function machineCommand(machine: string): string {
   const [, host, directory] = /^(\w[\w.@-]*):(.+)$/.exec(machine) ?? [];
-  if (host === undefined) return machine;
-  const isPlain = /^~?[\w./-]+$/.test(directory!);
-  const remoteCommand = `cd ${isPlain ? directory! : shellWord(directory!)} && env PATH="node_modules/.bin:$PATH" skein worker`;
+  if (host === undefined || directory === undefined) return machine;
+  const isPlain = /^~?[\w./-]+$/.test(directory);
+  const quoted = isPlain ? directory : shellWord(directory);
+  const remoteCommand = `cd ${quoted} && env PATH="node_modules/.bin:$PATH" skein worker`;
   return `ssh -o BatchMode=yes ${host} ${shellWord(remoteCommand)}`;
 }
 
@@ -674,19 +710,13 @@ function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): P
     });
   }
 
-  for (const agent of [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])]) {
-    if (spec.tasks.length + spec.probes.length === 0) break; // the agents would have nothing to do
-    const role = agent.name === spec.routing?.senior?.agent ? '--senior' : '--agent';
-    const { agent: reproducer, reserved = false } = spec.evidence?.reproduce ?? {};
-    const flag =
-      agent.name !== reproducer ? role : reserved ? '--reproduce' : `${role}, --reproduce`;
-    commands.push({
-      what: 'agent',
-      name: agent.name,
-      command: plannedAgentCommand(agent, spec),
-      source:
-        agent === spec.reviewer ? '--reviewer' : agent.only === null ? flag : `goal ${agent.only}`,
-    });
+  const agentsHaveWork = spec.tasks.length + spec.probes.length > 0;
+  if (agentsHaveWork) {
+    const agents = spec.reviewer === undefined ? spec.agents : [...spec.agents, spec.reviewer];
+    for (const agent of agents) {
+      const command = plannedAgentCommand(agent, spec);
+      commands.push({ what: 'agent', name: agent.name, command, source: agentSource(agent, spec) });
+    }
   }
 
   for (const task of spec.tasks) {
@@ -695,4 +725,15 @@ function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): P
     }
   }
   return commands;
+}
+
+/** The flags or the goal that brought the agent into the run. */
+function agentSource(agent: work.AgentSpec, spec: Prepared['spec']): string {
+  if (agent === spec.reviewer) return '--reviewer';
+  if (agent.only !== null) return `goal ${agent.only}`;
+
+  const role = agent.name === spec.routing?.senior?.agent ? '--senior' : '--agent';
+  const { agent: reproducer, reserved = false } = spec.evidence?.reproduce ?? {};
+  if (agent.name !== reproducer) return role;
+  return reserved ? '--reproduce' : `${role}, --reproduce`;
 }

@@ -61,18 +61,12 @@ export async function readRemainingTasks(
   );
   if (!read.ok) return read;
 
-  const objects = new Map(
-    (request.tasks ?? []).flatMap(({ id, text = '' }) =>
-      id === undefined
-        ? []
-        : [[id, { hasOwnId: true, section: [], text: collapse(text) }] as const],
-    ),
-  );
-  const list = withIdentities(
-    withIdentities(read.value.list, origins, listName(request, base.top)),
-    objects,
-    OBJECTS,
-  );
+  const objects = new Map<string, TaskOrigin>();
+  for (const { id, text = '' } of request.tasks ?? []) {
+    if (id !== undefined) objects.set(id, { hasOwnId: true, section: [], text: collapse(text) });
+  }
+  const fromFile = withIdentities(read.value.list, origins, listName(request, base.top));
+  const list = withIdentities(fromFile, objects, OBJECTS);
   if (request.rerun === true || list.every(({ identity }) => identity === undefined)) {
     return { ok: true, value: { ...read.value, list, skipped: [] } };
   }
@@ -85,18 +79,15 @@ export async function readRemainingTasks(
 
     const { skipped, start } = carried.value;
     const notes = [...done.notes, ...carried.value.notes];
-    const remaining = withoutSkipped(
-      await withInherited(io, { ...base, head: start?.commit ?? base.head }, list, skipped, {
-        list: listName(request, base.top),
-        origins,
-      }),
-      skipped,
-    );
+    const startBase = { ...base, head: start?.commit ?? base.head };
+    const source = { list: listName(request, base.top), origins };
+    const inheriting = await withInherited(io, startBase, list, skipped, source);
+    const remaining = withoutSkipped(inheriting, skipped);
     return {
       ok: true,
       value: {
         ...read.value,
-        ...(start && { start }),
+        start,
         list: remaining.list,
         skipped,
         notes: [...read.value.notes, ...notes, ...remaining.notes],
@@ -123,9 +114,11 @@ function listName({ cwd, tasksFile }: RunRequest, top: string): string {
   const given = resolve(cwd, tasksFile);
   const stats = statSync(given, { throwIfNoEntry: false });
   if (stats === undefined || !(stats.isFile() || stats.isDirectory())) return '';
+
   const path = realpathSync.native(given);
   const inside = relative(realpathSync.native(top), path);
-  return /^\.\.(?:\/|$)/.test(inside) || isAbsolute(inside) ? path : inside || '.';
+  const isOutside = /^\.\.(?:\/|$)/.test(inside) || isAbsolute(inside);
+  return isOutside ? path : inside || '.';
 }
 
 async function findDone(
@@ -154,8 +147,10 @@ async function findDone(
 
   const skipped: work.SkippedTask[] = [];
   const reasons: [reason: string, task: string][] = [];
-  const explain = (reason: string, id: string, commit?: string): void =>
-    void reasons.push([reason, commit === undefined ? id : `${id} (${commit.slice(0, 9)})`]);
+  const explain = (reason: string, id: string, commit?: string): void => {
+    const task = commit === undefined ? id : `${id} (${commit.slice(0, 9)})`;
+    reasons.push([reason, task]);
+  };
   const here = baseName ?? 'the starting commit';
 
   for (const { id, title } of tasks) {
@@ -166,7 +161,9 @@ async function findDone(
       continue;
     }
 
-    const own = branches.filter((one) => one.tasks.has(id) && !history.predatesRevert(one, id));
+    const own = branches.filter(
+      (runBranch) => runBranch.tasks.has(id) && !history.predatesRevert(runBranch, id),
+    );
     const proposal = await pullRequests.find(id, own);
     const local = own.filter(({ kind }) => kind === 'local');
     const otherVersion = history.edited.get(id) ?? edited.get(id);
@@ -175,8 +172,15 @@ async function findDone(
 
     if (proposal !== undefined && proposal.state !== 'closed') {
       const { state, commit, url } = proposal;
-      const where = { branch: proposal.branch, ...(url === undefined ? {} : { pullRequest: url }) };
-      skipped.push({ id, title, reason: `pull-request-${state}`, commit, ...where });
+      const task: work.SkippedTask = {
+        id,
+        title,
+        reason: `pull-request-${state}`,
+        commit,
+        branch: proposal.branch,
+      };
+      if (url !== undefined) task.pullRequest = url;
+      skipped.push(task);
       explain(`skipped, ${describeProposal(proposal, here)}`, id);
     } else if (proposal !== undefined) {
       explain(`run again, because ${proposal.url} was closed`, id);
@@ -225,36 +229,34 @@ async function carryPrerequisites(
   tasks: readonly work.TaskSpec[],
   skipped: readonly work.SkippedTask[],
 ): Promise<Outcome<Pick<RemainingTasks, 'skipped' | 'notes' | 'start'>>> {
+  const nothingCarried = { ok: true, value: { skipped, notes: [] } } as const;
+  if (!skipped.some(({ reason }) => reason === 'ready')) return nothingCarried;
+
   const byId = new Map(tasks.map((task) => [task.id, task]));
   const done = new Set(skipped.map(({ id }) => id));
-  const remaining = skipped.some(({ reason }) => reason === 'ready')
-    ? tasks.filter(({ id }) => !done.has(id))
-    : [];
+  const remaining = tasks.filter(({ id }) => !done.has(id));
   const needs = remaining.flatMap((task) =>
     ready.prerequisites(task, byId).map((need) => ({ need, by: task.id })),
   );
-  if (needs.length === 0) return { ok: true, value: { skipped, notes: [] } };
+  if (needs.length === 0) return nothingCarried;
+
   const dependants = Map.groupBy(needs, ({ need }) => need);
   const carried = await ready.carry(head, new Set(dependants.keys()));
   if (!carried.ok) return carried;
+
   const { tasks: commits, ...start } = carried.value;
-  const withDependants = skipped.map((task) =>
-    commits.has(task.id)
-      ? {
-          ...task,
-          carried: {
-            tasks: commits.get(task.id)!,
-            neededBy: dependants.get(task.id)!.map(({ by }) => by),
-          },
-        }
-      : task,
-  );
+  const withDependants = skipped.map((task) => {
+    const carriedTasks = commits.get(task.id);
+    if (carriedTasks === undefined) return task;
+    const neededBy = dependants.get(task.id)!.map(({ by }) => by);
+    return { ...task, carried: { tasks: carriedTasks, neededBy } };
+  });
   const notes = [
     `the run starts from the ready commits that its tasks need: ${formatList([...dependants.keys()])}`,
   ];
   return {
     ok: true,
-    value: { skipped: withDependants, notes, ...(start.commit === head ? {} : { start }) },
+    value: { skipped: withDependants, notes, start: start.commit === head ? undefined : start },
   };
 }
 
@@ -275,17 +277,12 @@ async function withInherited(
   { list, origins }: { readonly list: string; readonly origins: ReadonlyMap<string, TaskOrigin> },
 ): Promise<readonly work.TaskSpec[]> {
   const reasons = new Map(skipped.map(({ id, reason }) => [id, reason]));
-  const needs = new Map(
-    tasks
-      .filter(({ id }) => !reasons.has(id))
-      .map((task) => [
-        task.id,
-        [
-          ...task.needs.filter((id) => isPresent(reasons.get(id))),
-          ...(origins.get(task.id)?.doneNeeds ?? []),
-        ],
-      ]),
-  );
+  const needs = new Map<string, string[]>();
+  for (const task of tasks) {
+    if (reasons.has(task.id)) continue;
+    const present = task.needs.filter((id) => isPresent(reasons.get(id)));
+    needs.set(task.id, [...present, ...(origins.get(task.id)?.doneNeeds ?? [])]);
+  }
   const needed = new Set([...needs.values()].flat());
   if (needed.size === 0) return tasks;
 
@@ -302,22 +299,18 @@ async function withInherited(
   };
 
   const stored = await readReadyDecisions(repositoryPlaces(top));
-  const ids = new Map(
-    stored.map((one) => [
-      one,
-      one.identity === undefined ? [] : idsOf(one.identity, one.result.task),
-    ]),
-  );
-  const present = await findInBase(
-    io,
-    top,
-    head,
-    stored.filter((one) => ids.get(one)!.some((id) => needed.has(id))),
-  );
+  const ids = new Map<(typeof stored)[number], readonly string[]>();
+  for (const decision of stored) {
+    const { identity, result } = decision;
+    if (identity !== undefined) ids.set(decision, idsOf(identity, result.task));
+  }
+  const wanted = stored.filter((decision) => ids.get(decision)?.some((id) => needed.has(id)));
+  const present = await findInBase(io, top, head, wanted);
 
   return tasks.map((task) => {
-    const own = present.filter((one) =>
-      ids.get(one)!.some((id) => needs.get(task.id)?.includes(id) === true),
+    const ownNeeds = needs.get(task.id) ?? [];
+    const own = present.filter((decision) =>
+      ids.get(decision)?.some((id) => ownNeeds.includes(id)),
     );
     return own.length === 0 ? task : { ...task, inherited: inheritedResults(own) };
   });
@@ -329,7 +322,8 @@ function describeProposal({ state, url, branch, why }: Proposal, here: string): 
   if (state === 'merged') {
     return `in the merged pull request ${name}, which was not found on ${here} (git pull)`;
   }
-  return `${url === undefined ? `pushed to ${branch}, whose pull request` : `in ${url}, which`} may be open; its state is unknown (${why})`;
+  const place = url === undefined ? `pushed to ${branch}, whose pull request` : `in ${url}, which`;
+  return `${place} may be open; its state is unknown (${why})`;
 }
 
 /**
@@ -350,20 +344,19 @@ function withoutSkipped(
       .flatMap((need) => done.get(need) ?? [])
       .filter(({ reason }) => !isPresent(reason));
     if (absent.length === 0) return [{ ...task, needs }];
+
     lacking.push(`${task.id} (needs ${formatList(absent.map(({ id }) => id))})`);
+    const commits = formatList(absent.map(({ id, commit }) => `${id} (commit ${commit})`));
     const text =
-      `${task.text}\n\nThis task builds on work that is in a pull request, and not in this checkout: ${formatList(
-        absent.map(({ id, commit }) => `${id} (commit ${commit})`),
-      )}. Do not redo that work. If the task cannot be done without it, change nothing and ask for it.`.trim();
+      `${task.text}\n\nThis task builds on work that is in a pull request, and not in this checkout: ${commits}. Do not redo that work. If the task cannot be done without it, change nothing and ask for it.`.trim();
     return [{ ...task, needs, text: text.length <= TEXT_MAX ? text : task.text }];
   });
+
   const note = `run without the code of a prerequisite that is only in a pull request: ${formatList(lacking)}. To build on that code, first merge and pull it, or start from its branch`;
   return { list, notes: lacking.length === 0 ? [] : [note] };
 }
 
 function formatList(items: readonly string[]): string {
-  return (
-    items.slice(0, TASKS_SHOWN).join(', ') +
-    (items.length > TASKS_SHOWN ? ` and ${items.length - TASKS_SHOWN} more` : '')
-  );
+  const shown = items.slice(0, TASKS_SHOWN).join(', ');
+  return items.length > TASKS_SHOWN ? `${shown} and ${items.length - TASKS_SHOWN} more` : shown;
 }

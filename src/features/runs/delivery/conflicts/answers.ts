@@ -44,6 +44,7 @@ export function findAnswer(
 ): HunkAnswer | undefined {
   const items = messages.flatMap((message) => itemsFor(number, message));
   if (items.length === 0) return undefined;
+
   const replacements = findReplacements(files, suspect);
   const known = files.flatMap((file) => file[suspect.side].map(({ text }) => asPhrase(text)));
   const lost = [...suspect.missing, ...suspect.returned].map(({ text }) => asPhrase(text));
@@ -54,6 +55,7 @@ export function findAnswer(
     // part of it.
     const cited = lost.filter((line) => quotes.includes(line));
     const others = quotes.filter((quote) => !cited.some((line) => line.includes(quote)));
+
     const answer =
       readDropped(DROPPED, item) ??
       readReplacement(others, replacements, known) ??
@@ -94,8 +96,13 @@ function itemsFor(number: number, message: string): string[] {
   const items: { numbers: string; text: string }[] = [];
   for (const line of message.split(/\r?\n/)) {
     const start = ITEM.exec(line);
-    if (start !== null) items.push({ numbers: start[1]!, text: line.slice(start[0].length) });
-    else if (items.length > 0) items.at(-1)!.text += `\n${line}`;
+    const current = items.at(-1);
+    if (start !== null) {
+      const [marker, numbers = ''] = start;
+      items.push({ numbers, text: line.slice(marker.length) });
+    } else if (current !== undefined) {
+      current.text += `\n${line}`;
+    }
   }
 
   const hasNumber = (numbers: string): boolean =>
@@ -136,24 +143,23 @@ function findReplacements(
       new Set(without(result, version, ({ key }) => key));
     const newToSide = newTo(lines);
     const newToBase = newTo(base);
+    const isNew = (line: unknown): boolean => newToSide.has(line) && newToBase.has(line);
 
     return result.flatMap((line, at) => {
       if (needsCode && line.isComment) return [];
       const statement = statementAt(result, at).filter(
         ({ isComment }) => isComment === line.isComment,
       );
-      const isNew = (part: unknown): boolean => newToSide.has(part) && newToBase.has(part);
-      const forms = isNew(line) ? [line.isComment ? line.text : line.words.join(' ')] : [];
+
+      const forms: string[] = [];
+      if (isNew(line)) forms.push(line.isComment ? line.text : line.words.join(' '));
       if (statement.length > 1 && statement.some(isNew)) {
         forms.push(statement.flatMap(({ words }) => words).join(' '));
       }
-      return forms.length === 0
-        ? []
-        : {
-            text: line.text,
-            whole: isNew(line) ? asPhrase(line.text) : '',
-            forms: forms.map(asPhrase),
-          };
+      if (forms.length === 0) return [];
+
+      const whole = isNew(line) ? asPhrase(line.text) : '';
+      return { text: line.text, whole, forms: forms.map(asPhrase) };
     });
   });
 }

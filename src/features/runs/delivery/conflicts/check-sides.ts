@@ -48,39 +48,33 @@ export function checkingSides(checks: (repository: string) => Checks, check: Che
         (test) =>
           `${test}: this change had the test, but it is now missing, or shadowed by one of the same name`,
       );
-    const details = [
-      ...lost.flatMap(({ other }) =>
-        other.map((test) => `${test}: this test of the other change no longer passes`),
-      ),
-      ...(isResolution ? [] : ownLost),
-      ...(lost.length === 0 && sides.combined.some(isTestFile)
-        ? ['no check reports which of the combined tests ran']
-        : []),
-    ];
+    let details = lost
+      .flatMap(({ other }) => other)
+      .map((test) => `${test}: this test of the other change no longer passes`);
+    if (!isResolution) details = details.concat(ownLost);
+    if (lost.length === 0 && sides.combined.some(isTestFile)) {
+      details.push('no check reports which of the combined tests ran');
+    }
     if (details.length > 0) {
       const violations = details
         .slice(0, VIOLATIONS_MAX)
         .map((detail) => ({ rule: 'test-disappeared' as const, detail }));
-      return {
-        verdicts: result.verdicts,
-        blob: result.blob,
-        violations,
-        failure: failureText({ violations }),
-      };
+      return rejected(result, violations, failureText({ violations }));
     }
 
     const specs = (await readVerdicts(io.blobs, result.blob)).flatMap(({ spec }) => spec ?? []);
-    const unrun = sides.readsCoverage
-      ? await findUnrunInsertions(checks(payload.repository), payload, sides, specs, io)
-      : [];
-    if (unrun.length > 0) {
-      const detail = `no test runs ${unrun.join(', ')}, so the combination has to be read`;
-      return {
-        verdicts: result.verdicts,
-        blob: result.blob,
-        violations: [{ rule: 'not-mended', detail }],
-        failure: detail,
-      };
+    if (sides.readsCoverage) {
+      const unrun = await findUnrunInsertions(
+        checks(payload.repository),
+        payload,
+        sides,
+        specs,
+        io,
+      );
+      if (unrun.length > 0) {
+        const detail = `no test runs ${unrun.join(', ')}, so the combination has to be read`;
+        return rejected(result, [{ rule: 'not-mended', detail }], detail);
+      }
     }
 
     const reasons = boundedReasons([
@@ -92,10 +86,18 @@ export function checkingSides(checks: (repository: string) => Checks, check: Che
         })),
       ),
     ]);
-    return reasons.length === 0
-      ? result
-      : { ...result, review: [...(result.review ?? []), ...reasons] };
+    if (reasons.length === 0) return result;
+    return { ...result, review: [...(result.review ?? []), ...reasons] };
   };
+}
+
+/** Keeps only the verdicts of a check, because its evidence no longer counts. */
+function rejected(
+  { verdicts, blob }: work.CheckResult,
+  violations: work.CheckResult['violations'],
+  failure: string,
+): work.CheckResult {
+  return { verdicts, blob, violations, failure };
 }
 
 /** Returns an entry for each check whose tests can be compared. */
@@ -136,35 +138,35 @@ async function compareSides(
     const measured = await runChecks(checks, { ...payload, tree }, request, io);
     return measured.problem === null ? measured.results.map(({ verdict }) => verdict) : [];
   };
+
   const others = supersedes && single ? await verdictsAt(single.parent) : baseline;
-  const bases =
-    sides.baseline === undefined || supersedes
-      ? await verdictsAt(sides.base)
-      : await readVerdicts(io.blobs, sides.baseline);
+  const storedBase = supersedes ? undefined : sides.baseline;
+  const bases = storedBase
+    ? await readVerdicts(io.blobs, storedBase)
+    : await verdictsAt(sides.base);
   const owns = await verdictsAt(sides.change);
-  const restored =
-    sides.combined.length === 0 ? await withTestsAsWritten(site.trees, sides, payload) : null;
-  const asWritten =
-    restored === null
-      ? []
-      : await verdictsAt(await writeTemporaryCommit(site.options.objects, restored));
+
+  let asWritten: Verdict[] = [];
+  const isResolution = sides.combined.length === 0;
+  const restored = isResolution ? await withTestsAsWritten(site.trees, sides, payload) : null;
+  if (restored !== null) {
+    asWritten = await verdictsAt(await writeTemporaryCommit(site.options.objects, restored));
+  }
 
   return results.flatMap((result) => {
     const find = (verdicts: readonly Verdict[]): Verdict | undefined =>
       verdicts.find(({ check }) => check === result.check);
     const base = find(bases) ?? { ...result, tests: null, counts: null };
     const [own, other, written] = [owns, others, asWritten].map(find);
-    const lost = own && other && findLostTests({ base, own, other, result });
-    const rewritten =
-      own &&
-      written &&
-      findLostTests({
-        base,
-        own,
-        other: base,
-        result: { ...written, tests: written.tests ?? (own.tests && {}) },
-      });
-    return lost ? { ...lost, rewritten: rewritten?.own ?? [] } : [];
+    if (own === undefined || other === undefined) return [];
+
+    const lost = findLostTests({ base, own, other, result });
+    if (!lost) return [];
+    if (written === undefined) return { ...lost, rewritten: [] };
+
+    const tests = written.tests ?? (own.tests && {});
+    const lostAsWritten = findLostTests({ base, own, other: base, result: { ...written, tests } });
+    return { ...lost, rewritten: lostAsWritten?.own ?? [] };
   });
 }
 
@@ -178,17 +180,16 @@ async function withTestsAsWritten(
   { tree, single }: work.CheckPayload,
 ): Promise<string | null> {
   const others = await trees.changes(change, single?.parent ?? base);
-  const written = new Map(
-    (await trees.changes(base, change)).flatMap((file) =>
-      isTestFile(file.path) ? [[file.path, file]] : [],
-    ),
-  );
+  const testFiles = (await trees.changes(base, change)).filter(({ path }) => isTestFile(path));
+  const written = new Map(testFiles.map((file) => [file.path, file]));
+
   const restored = new Map<string, FileVersion | null>();
   for (const { path, after: resolved } of await trees.changes(change, tree)) {
     const file = written.get(path);
     if (file === undefined) continue;
     const other = others.find((changed) => changed.path === path)?.after ?? null;
     await trees.load([file.before, file.after, resolved, other]);
+
     const gained = (from: FileVersion | null, to: FileVersion | null): string[] =>
       addedLines({ path, before: trees.text(from) ?? '', after: trees.text(to) ?? '' })
         .split('\n')

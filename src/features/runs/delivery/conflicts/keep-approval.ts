@@ -44,87 +44,78 @@ export async function keepApproval(
     view(before.get(path) ?? []).join('\n') === view(after.get(path) ?? []).join('\n');
 
   const aboutFiles = reasons.filter(({ kind, detail }) => {
-    const named = INCOMPLETE_LIST.test(detail)
-      ? []
-      : paths.filter((path) => mentions(detail, path));
+    const isComplete = !INCOMPLETE_LIST.test(detail);
+    const named = paths.filter((path) => isComplete && mentions(detail, path));
     if (named.length === 0) {
       // A failing test of an earlier task has no lines in this change, apart from those of its
       // tests.
-      const isAboutTest = ABOUT_TESTS.has(kind) && !INCOMPLETE_LIST.test(detail);
+      const isAboutTest = ABOUT_TESTS.has(kind) && isComplete;
       return paths.every((path) => (isAboutTest && !isTestFile(path)) || isSame(path, netWords));
     }
-    return named.every((path) => isSame(path, ABOUT_TESTS.has(kind) ? netWords : netLines));
+    const view = ABOUT_TESTS.has(kind) ? netWords : netLines;
+    return named.every((path) => isSame(path, view));
   });
 
   // A reason about one line has a new number in its text if that line has moved.
-  const unused = reasons.map(({ kind, detail }) => `${kind} ${detail.replace(/:\d+/, '')}`);
-  const aboutLines = boundedReasons([...(taken.review ?? []), ...(taken.flagged ?? [])]).filter(
-    ({ kind, detail }) => {
-      const [, path = '', number] = /^(.*?):(\d+)/.exec(detail) ?? [];
-      const line = after.get(path)?.find((candidate) => candidate.number === Number(number));
-      const isApprovedLine =
-        line !== undefined &&
-        before.get(path)?.some(({ text }) => text.trim() === line.text.trim()) === true;
-      const at = unused.indexOf(`${kind} ${detail.replace(/:\d+/, '')}`);
-      if (at < 0 || !(INCOMPLETE_LIST.test(detail) ? isSame(path, netLines) : isApprovedLine)) {
-        return false;
-      }
-      unused.splice(at, 1);
-      return true;
-    },
-  );
+  const withoutLineNumber = ({ kind, detail }: work.ReviewReason): string =>
+    `${kind} ${detail.replace(/:\d+/, '')}`;
+  const isAboutApprovedCode = (detail: string): boolean => {
+    const [, path = '', number] = /^(.*?):(\d+)/.exec(detail) ?? [];
+    if (INCOMPLETE_LIST.test(detail)) return isSame(path, netLines);
+    const line = after.get(path)?.find((candidate) => candidate.number === Number(number));
+    if (line === undefined) return false;
+    return (before.get(path) ?? []).some(({ text }) => text.trim() === line.text.trim());
+  };
 
+  const unused = reasons.map(withoutLineNumber);
+  const aboutLines: work.ReviewReason[] = [];
+  for (const reason of boundedReasons([...(taken.review ?? []), ...(taken.flagged ?? [])])) {
+    const at = unused.indexOf(withoutLineNumber(reason));
+    if (at < 0 || !isAboutApprovedCode(reason.detail)) continue;
+    unused.splice(at, 1);
+    aboutLines.push(reason);
+  }
+
+  const stillApproved = [...aboutFiles, ...aboutLines];
   const lapsed = (taken.review ?? []).filter(
     ({ kind, detail }) =>
       reasons.some((reason) => reason.kind === kind) &&
-      ![...aboutFiles, ...aboutLines].some((kept) => kept.detail === detail),
+      !stillApproved.some((kept) => kept.detail === detail),
   );
   const concerned = paths.filter((path) => lapsed.some(({ detail }) => mentions(detail, path)));
-  return {
-    stillApproved: [...aboutFiles, ...aboutLines],
-    unapproved: listDifferences(concerned, before, after),
-  };
+  return { stillApproved, unapproved: listDifferences(concerned, before, after) };
 }
 
 function mentions(detail: string, path: string): boolean {
-  return detail
-    .split(path)
-    .some(
-      (before, at, parts) =>
-        at + 1 < parts.length &&
-        /(?:^|[\s(])$/.test(before) &&
-        /^(?:$|[\s:,)])/.test(parts[at + 1]!),
-    );
+  const parts = detail.split(path);
+  return parts.some((before, at) => {
+    const after = parts[at + 1];
+    return after !== undefined && /(?:^|[\s(])$/.test(before) && /^(?:$|[\s:,)])/.test(after);
+  });
 }
 
 /**
  * The lines of a diff in order, without those that only gain or lose the comma before a new
- * neighbour.
+ * neighbour. A removal and an addition cancel only if they are adjacent, so that a move remains.
  */
 function netLines(lines: readonly DiffLine[]): string[] {
-  return cancelled(
-    lines.map(({ text }) => text.replace(/,\s*$/, '')),
-    true,
-  );
+  const signed = lines.map(({ text }) => text.replace(/,\s*$/, ''));
+  return signed.filter((line, at) => {
+    const neighbour = line.startsWith('-') ? signed[at + 1] : signed[at - 1];
+    return neighbour !== inverse(line);
+  });
 }
 
+/** The words of a diff with their signs, without those that are both removed and added. */
 function netWords(lines: readonly DiffLine[]): string[] {
   const words = lines.flatMap(({ text }) =>
     (text.slice(1).match(/\w+|[^\s,()]/g) ?? []).map((word) => text[0] + word),
   );
-  return cancelled(words, false);
+  return without(words, words.map(inverse));
 }
 
-/**
- * Drops what is both removed and added. With `isAdjacent`, only if the one directly follows the
- * other, so that a move remains.
- */
-function cancelled(signed: readonly string[], isAdjacent: boolean): string[] {
-  const inverse = (item: string): string => (item.startsWith('+') ? '-' : '+') + item.slice(1);
-  if (!isAdjacent) return without(signed, signed.map(inverse));
-  return signed.filter(
-    (item, at) => signed[item.startsWith('-') ? at + 1 : at - 1] !== inverse(item),
-  );
+function inverse(signed: string): string {
+  return (signed.startsWith('+') ? '-' : '+') + signed.slice(1);
 }
 
 function listDifferences(paths: readonly string[], before: Diff, after: Diff): string[] {
@@ -136,10 +127,11 @@ function listDifferences(paths: readonly string[], before: Diff, after: Diff): s
       ...without(approved, resolved).map((line) => `no longer ${path}: ${line}`),
     ];
   });
+
   const listed = differences.slice(0, DIFFERENCES_MAX).map((line) => truncate(line, 200, ''));
-  return differences.length > listed.length
-    ? [...listed, `and ${differences.length - listed.length} more`]
-    : listed;
+  const more = differences.length - listed.length;
+  if (more > 0) listed.push(`and ${more} more`);
+  return listed;
 }
 
 /** A commit's diff by file. A change of mode counts as a line. */
@@ -164,14 +156,25 @@ async function readDiff(io: GitIo, options: ObjectOptions, commit: string): Prom
   return new Map(
     sections.map((section) => {
       const [names = '', ...lines] = section.split('\n');
-      let next: number | undefined;
-      const changed = lines.flatMap((text): DiffLine | [] => {
-        if (text.startsWith('@@')) next = Number(/ \+(\d+)/.exec(text)![1]);
-        if (next === undefined) return /^(?:new|deleted) /.test(text) ? { text: `+(${text})` } : [];
-        if (text.startsWith('+')) return { text, number: next++ };
-        return text.startsWith('-') ? { text } : [];
-      });
-      return [Buffer.from(names.slice(0, (names.length - 1) / 2), 'latin1').toString(), changed];
+      const path = Buffer.from(names.slice(0, (names.length - 1) / 2), 'latin1').toString();
+      return [path, parseChangedLines(lines)];
     }),
   );
+}
+
+function parseChangedLines(section: readonly string[]): DiffLine[] {
+  const changed: DiffLine[] = [];
+  let next: number | undefined; // undefined in the header, before the first hunk
+  for (const text of section) {
+    if (text.startsWith('@@')) {
+      next = Number(/ \+(\d+)/.exec(text)![1]);
+    } else if (next === undefined) {
+      if (/^(?:new|deleted) /.test(text)) changed.push({ text: `+(${text})` });
+    } else if (text.startsWith('+')) {
+      changed.push({ text, number: next++ });
+    } else if (text.startsWith('-')) {
+      changed.push({ text });
+    }
+  }
+  return changed;
 }

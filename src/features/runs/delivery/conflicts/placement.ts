@@ -1,5 +1,5 @@
 /**
- * Puts a run's landed commits on another branch, for `skein land` and `skein pr`. It tries each
+ * Puts a run's ready commits on another branch, for `skein land` and `skein pr`. It tries each
  * known version of a change with `applyChange`, and otherwise says what the task's agent has to
  * resolve.
  */
@@ -87,20 +87,18 @@ export class Placement {
 
   /** What was done beyond git's merge. */
   get notes(): string[] {
-    return [
-      ...this.#notes,
-      ...(this.combined.size === 0
-        ? []
-        : [`kept the lines of both sides in ${[...this.combined].join(', ')}`]),
-    ];
+    if (this.combined.size === 0) return [...this.#notes];
+    return [...this.#notes, `kept the lines of both sides in ${[...this.combined].join(', ')}`];
   }
 
   readonly rebase: Rebase = async (request) => {
     const amended = amendingPicks(this.#view.tasks).get(request.change);
     if (amended !== undefined) return this.rebase({ ...request, ...amended });
+
     const { tree, parents } = await readCommit(this.#site.io, request.change, this.#objects);
     const change =
       parents.join() === request.base ? request.change : await this.#commit(tree, request.base);
+
     let blocked: Blocked | undefined;
     for (const version of await this.#versions({ ...request, change })) {
       const placed = await this.#place(version, request);
@@ -125,18 +123,24 @@ export class Placement {
       const accounted = accountedHunks(attempts).map(describeAccounted);
       const notes = [`${follows}: its agent resolved a conflict, as ${spec.id}`, ...accounted];
       const version = { base: merge.commit, change: commit, notes };
-      ((await this.#tree(merge.commit)) === (await this.#tree(onto)) ? exact : earlier).push(
-        version,
-      );
+      const isExact = (await this.#tree(merge.commit)) === (await this.#tree(onto));
+      if (isExact) exact.push(version);
+      else earlier.push(version);
     }
+
     const task = this.#view.tasks.find(
       ({ commit, merge }) => commit === change && merge === undefined,
     );
-    const own =
-      task === undefined || leftOut.length === 0
-        ? {}
-        : await this.#agentVersions(task, { base, change, onto, leftOut });
-    return [...exact, own.written ?? [], { base, change }, ...earlier, own.unresolved ?? []].flat();
+    if (task === undefined || leftOut.length === 0) return [...exact, { base, change }, ...earlier];
+
+    const { written, unresolved } = await this.#agentVersions(task, {
+      base,
+      change,
+      onto,
+      leftOut,
+    });
+    const versions = [...exact, written, { base, change }, ...earlier, unresolved];
+    return versions.filter((version) => version !== undefined);
   }
 
   /**
@@ -150,45 +154,43 @@ export class Placement {
   ): Promise<{ written?: Version; unresolved?: Version }> {
     const { io } = this.#site;
     const at = task.attempts.findIndex(({ outcome }) => outcome === READY);
-    const landed = task.attempts[at];
-    const written = landed && (await this.#storedChange(landed));
-    if (landed === undefined || written === undefined) return {};
+    const ready = task.attempts[at];
+    if (ready === undefined) return {};
+    const written = await this.#storedChange(ready);
+    if (written === undefined) return {};
+
     const composed = await applyChange(io, this.#objects, {
       ...written,
       onto: request.base,
       ...this.#rules,
     });
     if (composed.conflicts.length > 0) return {};
-    const isWhole = composed.tree === (await this.#tree(request.change));
-    const rest = isWhole
-      ? {}
-      : { rest: { base: await this.#commit(composed.tree, request.base), change: request.change } };
+    let rest: Change | undefined;
+    if (composed.tree !== (await this.#tree(request.change))) {
+      rest = { base: await this.#commit(composed.tree, request.base), change: request.change };
+    }
 
     const before = await listBlobIds(io, this.#objects, written.base);
     const parent = await listBlobIds(io, this.#objects, request.base);
     const target = await listBlobIds(io, this.#objects, request.onto);
-    const meetsLeftOut = [...(await listBlobIds(io, this.#objects, written.change))].some(
+    const after = await listBlobIds(io, this.#objects, written.change);
+    const meetsLeftOut = [...after].some(
       ([path, blob]) =>
         blob !== before.get(path) &&
         parent.get(path) !== before.get(path) &&
         parent.get(path) !== target.get(path),
     );
+    const versions = meetsLeftOut ? { written: { ...written, rest } } : {};
 
     const first = task.attempts[at - 1];
     const other = first?.conflict?.with.find((id) => request.leftOut.includes(id));
-    const stored =
-      other !== undefined &&
-      first !== undefined &&
-      isAsAcceptable(task, first, landed) &&
-      (await this.#storedChange(first));
-    const unresolved = stored && (await this.#editsOnlyConflicts(stored, written)) && stored;
+    if (first === undefined || other === undefined) return versions;
+    if (!isAsAcceptable(task, first, ready)) return versions;
+    const stored = await this.#storedChange(first);
+    if (stored === undefined || !(await this.#editsOnlyConflicts(stored, written))) return versions;
+
     const note = `${task.spec.id}: taken as it was before its conflict with ${other}, which is left out`;
-    return {
-      ...(meetsLeftOut && { written: { ...written, ...rest } }),
-      ...(unresolved && {
-        unresolved: { ...unresolved, ...rest, isUnchecked: true, notes: [note] },
-      }),
-    };
+    return { ...versions, unresolved: { ...stored, rest, isUnchecked: true, notes: [note] } };
   }
 
   async #editsOnlyConflicts({ change }: Change, resolution: Change): Promise<boolean> {
@@ -215,12 +217,11 @@ export class Placement {
     if (combined.length === 0) return tree;
     const { io } = this.#site;
     const { tip, spec } = this.#view.run;
+    const tipLines = new FileLines(io, this.#objects, tip);
+    const changes = await tipLines.changes(await this.#commit(tree, onto), tip, combined);
+
     const edits = new Map<string, TreeEntry | null>();
-    for (const [path, missing] of await new FileLines(io, this.#objects, tip).changes(
-      await this.#commit(tree, onto),
-      tip,
-      combined,
-    )) {
+    for (const [path, missing] of changes) {
       if (missing.size > 0) continue;
       const authors = await findChangingTasks(io, this.#objects, {
         from: spec.base,
@@ -231,15 +232,16 @@ export class Placement {
         edits.set(path, await findTreeEntry(io, this.#objects, tip, path));
       }
     }
-    return edits.size === 0 ? tree : ((await editTree(io, this.#objects, tree, edits)) ?? tree);
+
+    if (edits.size === 0) return tree;
+    return (await editTree(io, this.#objects, tree, edits)) ?? tree;
   }
 
   /** A restored run may have its branch, but not the commits of its attempts. */
   async #storedChange({ base, change }: work.AttemptRecord): Promise<Change | undefined> {
     if (change === null) return undefined;
-    return (await git(this.#site.io, ['cat-file', '-e', change], this.#objects)).code === 0
-      ? { base, change }
-      : undefined;
+    const { code } = await git(this.#site.io, ['cat-file', '-e', change], this.#objects);
+    return code === 0 ? { base, change } : undefined;
   }
 
   async #place(version: Version, request: Request): Promise<Applied> {
@@ -247,17 +249,18 @@ export class Placement {
     const applied = await this.#apply(version, onto);
     if (!applied.ok) return applied;
     const result = await this.#commit(applied.tree, onto);
-    const copied =
-      request.leftOut.length === 0
-        ? []
-        : [...(await findLeftOutLines(this.#site.io, this.#objects, { ...version, onto, result }))];
-    if (copied.length > 0) {
-      const lines = copied.map(([path, line]) => `${path}: ${line}`).join('\n');
-      return {
-        ok: false,
-        conflicts: copied.map(([path]) => path),
-        rejection: `Remove the lines of tasks that are left out, such as:\n${lines}`,
-      };
+
+    if (request.leftOut.length > 0) {
+      const sides = { ...version, onto, result };
+      const copied = [...(await findLeftOutLines(this.#site.io, this.#objects, sides))];
+      if (copied.length > 0) {
+        const lines = copied.map(([path, line]) => `${path}: ${line}`).join('\n');
+        return {
+          ok: false,
+          conflicts: copied.map(([path]) => path),
+          rejection: `Remove the lines of tasks that are left out, such as:\n${lines}`,
+        };
+      }
     }
 
     const whole = version.rest === undefined ? applied : await this.#apply(version.rest, result);
@@ -265,9 +268,8 @@ export class Placement {
     const combined = [...new Set([...applied.combined, ...whole.combined])];
     const tree = await this.#inRunOrder(whole.tree, onto, combined);
     const rejection = await this.#whyRejected(version, request, tree, combined);
-    return rejection === null
-      ? { ok: true, tree, combined }
-      : { ok: false, conflicts: combined, rejection };
+    if (rejection !== null) return { ok: false, conflicts: combined, rejection };
+    return { ok: true, tree, combined };
   }
 
   async #apply({ base, change }: Change, onto: string): Promise<Applied> {
@@ -278,16 +280,15 @@ export class Placement {
     }
 
     const composed = await composeRegenerated(this.#site, this.#view, sides);
-    // A failure without conflicts means that the change has no effect.
     if (!composed.ok) {
-      return composed.conflicts.length > 0
-        ? composed
-        : { ok: true, tree: await this.#tree(onto), combined: [] };
+      if (composed.conflicts.length > 0) return composed;
+      // A failure without conflicts means that the change has no effect.
+      return { ok: true, tree: await this.#tree(onto), combined: [] };
     }
+
     const failure = composed.regeneration?.failed?.cause;
-    return failure === undefined
-      ? { ok: true, tree: composed.tree, combined: composed.combined ?? [] }
-      : { ok: false, conflicts: [], failure };
+    if (failure !== undefined) return { ok: false, conflicts: [], failure };
+    return { ok: true, tree: composed.tree, combined: composed.combined ?? [] };
   }
 
   async #whyRejected(
@@ -298,45 +299,38 @@ export class Placement {
   ): Promise<string | null> {
     const { onto } = request;
     const paths = combined.filter((path) => !isProse(path));
-    for (const range of [
+    const ranges = [
       { from: request.base, to: request.change },
       { from: base, to: onto },
-    ]) {
+    ];
+    for (const range of ranges) {
       if (!(await areVerified(this.#site.io, this.#objects, { ...range, paths }))) {
         return UNVERIFIED_COMBINATION;
       }
     }
+
     const added = typeof this.#checks === 'object' ? this.#checks.every : undefined;
-    const needsCheck =
-      added !== undefined ||
-      isUnchecked === true ||
-      (this.#checks === 'all' ? combined : paths).length > 0;
+    const pathsToCheck = this.#checks === 'all' ? combined : paths;
+    const needsCheck = added !== undefined || isUnchecked === true || pathsToCheck.length > 0;
     if (this.#checks === 'none' || !needsCheck) return null;
 
-    const commits = this.#view.tasks.flatMap(({ commit, spec }) =>
-      commit === request.change ? { task: spec.id } : [],
-    );
-    const {
-      violations,
-      failure,
-      untested,
-      review = [],
-    } = await recheck(
-      this.#site,
-      this.#view,
-      { from: onto, to: await this.#commit(tree, onto), commits },
-      {
-        ...(added && { added }),
-        ...(paths.length > 0 && {
-          sides: { base, change, ...combinedField(this.#view.run, paths) },
-        }),
-        ...(isUnchecked && { single: { parent: onto, claims: [], altersChecks: true } }),
-      },
-    );
-    if (violations.length > 0) {
-      return `${combined.length > 0 ? REJECTED_COMBINATION : FAILS_ON_TIP}\n${failure}`;
+    const commits = this.#view.tasks
+      .filter(({ commit }) => commit === request.change)
+      .map(({ spec }) => ({ task: spec.id }));
+    const plan = { from: onto, to: await this.#commit(tree, onto), commits };
+    const sides = { base, change, ...combinedField(this.#view.run, paths) };
+    const checked = await recheck(this.#site, this.#view, plan, {
+      added,
+      sides: paths.length > 0 ? sides : undefined,
+      single: isUnchecked && { parent: onto, claims: [], altersChecks: true },
+    });
+
+    if (checked.violations.length > 0) {
+      const heading = combined.length > 0 ? REJECTED_COMBINATION : FAILS_ON_TIP;
+      return `${heading}\n${checked.failure}`;
     }
-    return untested ?? (isUnchecked && review[0]?.detail) ?? null;
+    const reviewReason = isUnchecked ? checked.review?.[0]?.detail : undefined;
+    return checked.untested ?? reviewReason ?? null;
   }
 
   async #tree(commit: string): Promise<string> {

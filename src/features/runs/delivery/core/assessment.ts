@@ -35,14 +35,15 @@ export function assessPayload(
   task: work.TaskRecord,
   now: number,
 ): work.AssessPayload {
-  const { fence, base, change, baseline } = lastAttempt(task);
+  const { fence: attemptNumber, base, change, baseline } = lastAttempt(task);
   // The change is checked as if it were alone in a landing queue that starts at its base.
   const alone = toQueued(task, {
-    ...newLandingEntry(0, fence, change!, base),
+    ...newLandingEntry(0, attemptNumber, change!, base),
     onto: base,
     commit: change!,
   });
   const { tree: _tree, ...check } = checkPayload(run, [...tasks.values()], [alone], alone);
+
   const regeneration = regeneratePayload(run, tasks, [alone], alone);
   const rivals = isTryingCandidates(task) ? task.attempts.filter(isContender) : [];
   const compose = {
@@ -50,19 +51,19 @@ export function assessPayload(
     ...regeneration,
     ...supersedesField(task),
   };
-  const older =
-    compose.supersedes === undefined && hasOlderReproduction(task)
-      ? committedReproduction(task)
-      : undefined;
+  const needsCompose = (compose.regenerate ?? compose.supersedes) !== undefined;
+  const keepsOlderTests = compose.supersedes === undefined && hasOlderReproduction(task);
+  const older = keepsOlderTests ? committedReproduction(task) : undefined;
+
   return {
     ...check,
     baseline: baseline ?? run.baseline!.blob,
-    // Tasks that landed after `base` have checks that cannot pass there. The landing queue runs
-    // them.
+    // Tasks that became ready after `base` have checks that cannot pass there. The landing queue
+    // runs them.
     guards: [],
     evidence: evidenceRequest(run, task, base),
-    ...((compose.regenerate ?? compose.supersedes) === undefined ? {} : { compose }),
-    ...(older === undefined ? {} : { withoutOlderTests: { ...compose, supersedes: older } }),
+    ...(needsCompose && { compose }),
+    ...(older && { withoutOlderTests: { ...compose, supersedes: older } }),
     rivals: rivals.map((rival) => ({ fence: rival.fence, change: rival.change! })),
   };
 }
@@ -78,18 +79,21 @@ export function aloneField(
   const isInBase = ({ outcome, endedAt }: work.AttemptRecord): boolean =>
     outcome === READY && endedAt! <= startedAt;
   const guards = guardChecks([...tasks.values()].filter(({ attempts }) => attempts.some(isInBase)));
+
   const compose = {
     ...composePayload(run, task, base, startedAt),
     ...regeneratePayload(run, tasks, [task], task),
     ...supersedesField(task),
   };
+  const needsCompose = (compose.regenerate ?? compose.supersedes) !== undefined;
+
   return {
     alone: {
       base,
       change,
       baseline,
       guards: guards.filter(({ command }) => !task.spec.checks.includes(command)),
-      ...((compose.regenerate ?? compose.supersedes) && { compose }),
+      ...(needsCompose && { compose }),
       ...(regeneration?.failed?.byChange && { hasFailed: true }),
     },
   };
@@ -135,24 +139,14 @@ export function newlyPassing(
 ): work.AttemptRecord | null {
   const attempt = queuedAttempt(task);
   const { assessment } = attempt;
-  const passes = (known: work.Measurements | undefined): boolean =>
-    known?.reproduction?.status === 'passes';
-  if (
-    assessment === undefined ||
-    measured === undefined ||
-    !passes(measured) ||
-    passes(assessment.measured)
-  ) {
-    return null;
-  }
+  if (assessment === undefined || measured === undefined) return null;
+  const passesNow = measured.reproduction?.status === 'passes';
+  const passedBefore = assessment.measured?.reproduction?.status === 'passes';
+  if (!passesNow || passedBefore) return null;
+
   const passing = { ...assessment, measured, verifiedBy };
-  return {
-    ...attempt,
-    assessment: {
-      ...passing,
-      label: assessedLabel(attempt, passing, allowedKinds(run, task.spec)),
-    },
-  };
+  const label = assessedLabel(attempt, passing, allowedKinds(run, task.spec));
+  return { ...attempt, assessment: { ...passing, label } };
 }
 
 /**
@@ -175,44 +169,45 @@ export function whyNotWithReproduction(run: work.RunRecord, task: QueuedTask): s
 export function withAssessment(run: work.RunRecord, task: QueuedTask, found: Found): Found {
   const entry = task.landing;
   const attempt = queuedAttempt(task);
-  const { assessment, withoutReproduction } = attempt;
+  const { assessment } = attempt;
   const isResolution = task.merge !== undefined && found.measured !== undefined;
   if ((assessment === undefined && !isResolution) || found.untested !== undefined) return found;
+
   const isReused = found.measured === undefined;
-  const verifiedBy = found.verifiedBy ?? (isReused ? assessment?.verifiedBy : undefined) ?? [];
-  let measured = isReused ? assessment?.measured : withMissingReproduction(found.measured, task);
-  if (measured?.reproduction?.status === 'passes' && withoutReproduction !== undefined) {
-    measured = {
-      ...measured,
-      reproduction: { ...measured.reproduction, detail: withoutReproduction },
-    };
-  }
-  if (measured?.reproduction?.status === 'passes' && entry.addedTests?.renamed !== undefined) {
-    const { renamed } = entry.addedTests;
-    const { paths } = asCommitted(measured.reproduction, renamed);
-    measured = { ...measured, reproduction: { ...measured.reproduction, paths, renamed } };
-  }
-  if (measured?.reproduction?.status === 'passes' && found.omitsTests === true) {
-    measured = {
-      ...measured,
-      reproduction: { ...measured.reproduction, notRunByChecks: measured.reproduction.paths },
-    };
+  const reused = isReused ? assessment : undefined;
+  const verifiedBy = found.verifiedBy ?? reused?.verifiedBy ?? [];
+  let measured = isReused ? reused?.measured : withMissingReproduction(found.measured, task);
+  if (measured?.reproduction?.status === 'passes') {
+    measured = { ...measured, reproduction: asQueued(measured.reproduction, task, found) };
   }
   const review = [...(entry.addedTests?.review ?? []), ...(found.review ?? [])];
-  const complete = {
-    ...found,
-    review,
-    verifiedBy,
-    ...(measured === undefined ? {} : { measured }),
-  };
+  const complete = { ...found, review, verifiedBy, ...(measured && { measured }) };
+
   const completion = completionEvidence(attempt, complete, allowedKinds(run, task.spec));
   // The resolution of a merge only has to keep the label with which the work was accepted.
   const { label = 'unverified' } = task.spec.continues ?? {};
   const keepsLabel =
     isResolution && (label === 'unverified' || label === completion.evidence?.label);
-  const shortfalls = shortfallReasons(
-    keepsLabel ? undefined : run.spec.evidence?.require,
-    completion,
-  );
+  const required = keepsLabel ? undefined : run.spec.evidence?.require;
+  const shortfalls = shortfallReasons(required, completion);
   return { ...complete, review: [...shortfalls, ...review] };
+}
+
+/** Notes whether the queued commit lacks or renames the files, and whether its checks run them. */
+function asQueued(
+  passing: work.ReproductionResult,
+  task: QueuedTask,
+  { omitsTests }: Found,
+): work.ReproductionResult {
+  const { withoutReproduction } = queuedAttempt(task);
+  const renamed = task.landing.addedTests?.renamed;
+
+  let result = passing;
+  if (withoutReproduction !== undefined) result = { ...result, detail: withoutReproduction };
+  if (renamed !== undefined) {
+    const { paths } = asCommitted(result, renamed);
+    result = { ...result, paths, renamed };
+  }
+  if (omitsTests === true) result = { ...result, notRunByChecks: result.paths };
+  return result;
 }

@@ -1,5 +1,5 @@
 /**
- * Builds the message of a landed commit: the task's title and text, followed by `Skein-*` trailers
+ * Builds the message of a task's commit: the task's title and text, followed by `Skein-*` trailers
  * that let crash recovery, people and tools identify the commit.
  */
 import type { work } from '../../contracts/index.ts';
@@ -56,12 +56,16 @@ export function commitMessage(facts: CommitFacts, verdict?: CommitVerdict): stri
     `Skein-Run: ${run.run}`,
     `Skein-Task: ${oneLine(task.id)} ${attempt.fence}`,
     `Skein-Agent: ${oneLine(attempt.agent)}`,
-    ...(attempt.editedBy === undefined ? [] : [`Skein-Edited-By: ${oneLine(attempt.editedBy)}`]),
-    ...(merge === undefined
-      ? []
-      : [`Skein-Merge: ${merge.commit}${attempt.automatic === true ? ' (no agent ran)' : ''}`]),
-    ...(verdict === undefined ? [] : verdictTrailers(verdict, attempt.approval?.by)),
   ];
+  if (attempt.editedBy !== undefined) {
+    trailers.push(`Skein-Edited-By: ${oneLine(attempt.editedBy)}`);
+  }
+  if (merge !== undefined) {
+    const note = attempt.automatic === true ? ' (no agent ran)' : '';
+    trailers.push(`Skein-Merge: ${merge.commit}${note}`);
+  }
+  if (verdict !== undefined) trailers.push(...verdictTrailers(verdict, attempt.approval?.by));
+
   const identity = task.identity === undefined ? '' : `${IDENTITY_TRAILER}: ${task.identity}\n`;
   return `${wrapBody(commitBody(facts))}\n\n${trailers.map(fitTrailer).join('\n')}\n${identity}`;
 }
@@ -70,10 +74,8 @@ export function commitMessage(facts: CommitFacts, verdict?: CommitVerdict): stri
 export function commitBody({ run, task, attempt, merge }: BodyFacts): string {
   const isFollowUp = task.isFollowUp === true && merge === undefined;
   const written = task.text.trim();
-  const text =
-    merge !== undefined || isFollowUp || written === task.title.trim()
-      ? ''
-      : shortened(written, BODY_MAX);
+  const omitsText = merge !== undefined || isFollowUp || written === task.title.trim();
+  const text = omitsText ? '' : shortened(written, BODY_MAX);
   const values = { text, id: oneLine(task.id), run: run.run, agent: oneLine(attempt.agent) };
   const template = run.commitMessage?.trim() ?? '{title}\n\n{text}';
 
@@ -82,10 +84,11 @@ export function commitBody({ run, task, attempt, merge }: BodyFacts): string {
   const followUp = attempt.editedBy === undefined ? ' (address feedback)' : ' (manual edit)';
   const suffix = isFollowUp ? followUp : '';
   const plain = oneLine(task.title);
-  const title =
-    run.conventionalCommits === true
-      ? conventionalTitle(plain, subjectPrefix(template, values))
-      : plain;
+  let title = plain;
+  if (run.conventionalCommits === true) {
+    title = conventionalTitle(plain, subjectPrefix(template, values));
+  }
+
   const room =
     run.commitMessage === undefined || isFollowUp ? SUBJECT_MAX : titleRoom(template, values);
   const body = fill(template, {
@@ -98,10 +101,9 @@ export function commitBody({ run, task, attempt, merge }: BodyFacts): string {
 /** Wraps the lines below the subject. */
 export function wrapBody(body: string): string {
   const [subject, ...lines] = body.split('\n');
+  if (lines.length === 0) return body;
   // Wrapping may put `Skein-` at the start of a line, and defusing that takes one more column.
-  return lines.length === 0
-    ? body
-    : `${subject}\n${defuseTrailers(wrapLines(lines.join('\n'), LINE_MAX - 1))}`;
+  return `${subject}\n${defuseTrailers(wrapLines(lines.join('\n'), LINE_MAX - 1))}`;
 }
 
 /**
@@ -116,6 +118,7 @@ export function reworded(
   const trailers = message.slice(message.lastIndexOf('\nSkein-Run: ') + 1);
   const agent = /^Skein-Agent: (.*)$/m.exec(trailers)?.[1] ?? '';
   const editedBy = /^Skein-Edited-By: (.*)$/m.exec(trailers)?.[1];
+
   const isConventional =
     run.conventionalCommits === true || isTypePrefix(subjectPrefix(template.trim(), {}));
   const body = commitBody({
@@ -125,7 +128,7 @@ export function reworded(
       ...(isConventional && { conventionalCommits: true }),
     },
     task,
-    attempt: { agent, ...(editedBy !== undefined && { editedBy }) },
+    attempt: editedBy === undefined ? { agent } : { agent, editedBy },
     merge,
   });
   return `${wrapBody(body)}\n\n${trailers.split('\n').map(fitTrailer).join('\n')}`;
@@ -143,8 +146,10 @@ export function verdictText(verdicts: readonly CheckStatus[], later = 0): string
       .map(({ check }) => oneLine(check));
     return names.length === 0 ? [] : [`${status} (${formatList(names, 20)})`];
   });
+
   if (later === 0) return `${parts.join(', ')} when it landed`;
-  return `not checked on its own; ${parts.join(', ')} together with the next ${later === 1 ? 'commit' : `${later} commits`}`;
+  const commits = later === 1 ? 'commit' : `${later} commits`;
+  return `not checked on its own; ${parts.join(', ')} together with the next ${commits}`;
 }
 
 /** Returns what is wrong with a `commit-message` template, or null if it is valid. */
@@ -152,9 +157,8 @@ export function templateProblem(template: string): string | null {
   const unknown = [...template.matchAll(/\{(\w+)\}/g)].find(
     ([, name]) => !PLACEHOLDERS.some((known) => known === name),
   );
-  return unknown === undefined
-    ? null
-    : `${unknown[0]} is not one of ${PLACEHOLDERS.map((name) => `{${name}}`).join(', ')}`;
+  if (unknown === undefined) return null;
+  return `${unknown[0]} is not one of ${PLACEHOLDERS.map((name) => `{${name}}`).join(', ')}`;
 }
 
 /**
@@ -182,7 +186,8 @@ function fill(template: string, values: Values): string {
 
 /** What the template puts before the title. */
 function subjectPrefix(template: string, values: Values): string {
-  return fill(template.split('{title}', 1)[0]!, values);
+  const [prefix = ''] = template.split('{title}', 1);
+  return fill(prefix, values);
 }
 
 /**
@@ -190,7 +195,7 @@ function subjectPrefix(template: string, values: Values): string {
  * instead.
  */
 function titleRoom(template: string, values: Values): number {
-  const subject = template.split('\n', 1)[0]!;
+  const [subject = ''] = template.split('\n', 1);
   if (!subject.includes('{title}')) return Infinity;
   return Math.max(TITLE_MIN, LINE_MAX - fill(subject, { ...values, title: '' }).length);
 }
@@ -199,23 +204,23 @@ function verdictTrailers(
   { verdicts, later, verifiedBy, newTests, evidence, accepted }: CommitVerdict,
   approver: string | undefined,
 ): string[] {
-  const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
-  const review = approver === undefined ? 'allowed in advance' : `approved by ${oneLine(approver)}`;
-  const left = requirementsLeftText(evidence);
-  return [
+  const trailers = [
     verdictTrailer(verdicts, later),
     completionTrailer(completionText(verdicts, verifiedBy, newTests, evidence)),
-    ...(left === '' ? [] : [`Skein-Requirements: ${left}`]),
-    ...(approver === undefined && kinds === ''
-      ? []
-      : [`Skein-Review: ${review}${kinds === '' ? '' : ` (${kinds})`}`]),
   ];
+  const left = requirementsLeftText(evidence);
+  if (left !== '') trailers.push(`Skein-Requirements: ${left}`);
+
+  const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
+  const review = approver === undefined ? 'allowed in advance' : `approved by ${oneLine(approver)}`;
+  if (kinds !== '') trailers.push(`Skein-Review: ${review} (${kinds})`);
+  else if (approver !== undefined) trailers.push(`Skein-Review: ${review}`);
+  return trailers;
 }
 
 function formatList(names: readonly string[], max: number): string {
-  return names.length <= max
-    ? names.join(', ')
-    : `${names.slice(0, max).join(', ')} and ${names.length - max} more`;
+  if (names.length <= max) return names.join(', ');
+  return `${names.slice(0, max).join(', ')} and ${names.length - max} more`;
 }
 
 function oneLine(text: string): string {
@@ -230,8 +235,10 @@ function sanitizeBody(text: string): string {
 function printable(text: string, keepLineFeeds: boolean): string {
   let out = '';
   for (const char of text) {
-    const code = char.codePointAt(0)!;
-    out += (code < 32 && !(keepLineFeeds && code === 10)) || code === 127 ? ' ' : char;
+    const code = char.charCodeAt(0);
+    const isControl = code < 32 || code === 127;
+    const isKept = keepLineFeeds && char === '\n';
+    out += isControl && !isKept ? ' ' : char;
   }
   return out;
 }

@@ -15,6 +15,7 @@ import {
   isBusy,
   isQueued,
   isWaitingForTurn,
+  lastAttempt,
   queuedAttempt,
 } from '../../core/records.ts';
 import type { QueuedTask } from '../../core/task-states.ts';
@@ -44,20 +45,25 @@ export function newConflict(
   files: readonly string[],
   rejection: string | null,
 ): work.TaskConflict {
-  const { fence, base, baseline, said = '', approval } = attempt;
+  const { base, baseline, said = '', approval } = attempt;
   const change = attempt.change!;
   const hasFailed = task.landing?.found?.alone?.passes === true;
   const own = hasFailed ? null : changedPaths(task, attempt);
   const approved = approval === undefined ? task.conflict?.approved : { change, approval };
-  const finished = { base, ...(baseline && { baseline }), said, replies: replyCount(task) };
+  const order = task.conflict?.order ?? (conflictedTasks(tasks).at(-1)?.conflict.order ?? 0) + 1;
+
+  let finished: work.TaskConflict['finished'];
+  if (rejection !== null) {
+    finished = { base, ...(baseline && { baseline }), said, replies: replyCount(task), rejection };
+    if (hasFailed) finished = { ...finished, hasFailed };
+  }
+
   return {
-    order: task.conflict?.order ?? (conflictedTasks(tasks).at(-1)?.conflict.order ?? 0) + 1,
-    fence,
+    order,
+    fence: attempt.fence,
     change,
     paths: own && [...new Set([...files, ...own])],
-    ...(rejection !== null && {
-      finished: { ...finished, rejection, ...(hasFailed && { hasFailed }) },
-    }),
+    ...(finished && { finished }),
     ...(approved && { approved }),
     ...(task.conflict?.restarts && { restarts: true }),
   };
@@ -147,6 +153,7 @@ export function ignoresConflicts(
   if (agent?.kind !== 'shell' || attempt.resolves === undefined || attempt.violations.length > 0) {
     return false;
   }
+
   if (agent.argv.some((argument) => argument.includes('{prompt}'))) {
     return taken.isUnresolved === true && attempt.failure === '';
   }
@@ -157,19 +164,16 @@ export function ignoresConflicts(
 
 /** The settings with which the task's earlier change is put in a workspace. */
 export function carrySettings({ spec }: work.RunRecord, { conflict }: work.TaskRecord): work.Carry {
-  const { finished } = conflict ?? {};
-  return {
-    attributes: spec.base,
-    ...(finished && { rejected: conflict!.change }),
-    ...(finished?.hasFailed && { hasFailed: true }),
-  };
+  if (conflict?.finished === undefined) return { attributes: spec.base };
+  const carry = { attributes: spec.base, rejected: conflict.change };
+  return conflict.finished.hasFailed ? { ...carry, hasFailed: true } : carry;
 }
 
 export function combinedField(
   { spec }: work.RunRecord,
   combined: readonly string[],
 ): Pick<work.CheckedSides, 'combined' | 'readsCoverage'> {
-  return { combined, ...(spec.evidence?.depth !== 'off' && { readsCoverage: true }) };
+  return spec.evidence?.depth === 'off' ? { combined } : { combined, readsCoverage: true };
 }
 
 /**
@@ -181,9 +185,9 @@ export function sidesToCheck(run: work.RunRecord, task: QueuedTask): work.Checke
   const combined = combinedFiles(task).filter((path) => !isProse(path));
   const merged = task.merge?.prepared;
   if (combined.length > 0) {
-    return merged?.combined
-      ? { base: merged.combined.fork, change: merged.onto, ...combinedField(run, combined) }
-      : { base, change: change!, baseline, ...combinedField(run, combined) };
+    const field = combinedField(run, combined);
+    if (merged?.combined) return { base: merged.combined.fork, change: merged.onto, ...field };
+    return { base, change: change!, baseline, ...field };
   }
 
   // A reply may have asked for other tests.
@@ -199,7 +203,7 @@ export function sidesToCheck(run: work.RunRecord, task: QueuedTask): work.Checke
 }
 
 /**
- * Whether a failure of this queued change may be due to the work that has landed since its base.
+ * Whether a failure of this queued change may be due to work that became ready after its base.
  */
 export function mayPassAlone(task: QueuedTask): boolean {
   return task.merge === undefined && task.landing.onto !== task.landing.base;
@@ -239,28 +243,26 @@ export function whyConflicted(tasks: Tasks, task: QueuedTask): string | null {
 /** Returns the agent's instructions, or null if its attempt resolves no conflict. */
 export function resolutionText(task: work.TaskRecord): string | null {
   const { conflict } = task;
-  const { resolves, base } = task.attempts.at(-1)!;
+  const { resolves, base, from } = lastAttempt(task);
   if (conflict === undefined || resolves === undefined) return null;
+
+  const isDone = conflict.finished?.replies === replyCount(task);
+  const done = `This task is already done, in commit ${conflict.change}: do not do it again.`;
+  const unfinished = 'Your files have your earlier work on this task, which you continue.';
+  const opening = isDone ? done : unfinished;
+  const lines = [`${opening} The work of others, commit ${base}, is now merged into your files.`];
+  if (isPick(task)) {
+    lines.push(
+      'Other tasks that it was built on may have been left out on purpose. Do not bring their work back.',
+    );
+  }
+
   const { change = conflict.change, files = [], filesTotal = 0, others } = conflict.marked ?? {};
-  const left = task.attempts.at(-1)!.from === change ? undefined : leftUnresolved(task);
-  return [
-    conflict.finished?.replies !== replyCount(task)
-      ? `Your files have your earlier work on this task, which you continue. The work of others, commit ${base}, is now merged into your files.`
-      : `This task is already done, in commit ${conflict.change}: do not do it again. The work of others, commit ${base}, is now merged into your files.`,
-    ...(isPick(task)
-      ? [
-          'Other tasks that it was built on may have been left out on purpose. Do not bring their work back.',
-        ]
-      : []),
-    ...conflictInstructions({
-      files,
-      filesTotal,
-      left,
-      others,
-      sides: `Lines after "<<<<<<< ${base}" are the other change's, and lines before ">>>>>>> ${change}" are this task's.`,
-    }),
-    ...(conflict.finished?.rejection && left === undefined ? [conflict.finished.rejection] : []),
-  ].join('\n');
+  const left = from === change ? undefined : leftUnresolved(task);
+  const sides = `Lines after "<<<<<<< ${base}" are the other change's, and lines before ">>>>>>> ${change}" are this task's.`;
+  lines.push(...conflictInstructions({ files, filesTotal, left, others, sides }));
+  if (conflict.finished?.rejection && left === undefined) lines.push(conflict.finished.rejection);
+  return lines.join('\n');
 }
 
 /** For example "conflict with cart in src/index.js". */
@@ -269,14 +271,14 @@ export function describeConflict({
   filesTotal,
   with: tasks,
 }: NonNullable<work.AttemptRecord['conflict']>): string {
-  const list = (names: readonly string[], total: number): string =>
-    names.slice(0, NAMES_MAX).join(', ') +
-    (total > NAMES_MAX ? ` and ${total - NAMES_MAX} more` : '');
-  const place =
-    filesTotal === 0
-      ? ': the checks fail only on the newer commit'
-      : ` in ${list(files, filesTotal)}`;
-  return `conflict${tasks.length === 0 ? '' : ` with ${list(tasks, tasks.length)}`}${place}`;
+  const list = (names: readonly string[], total: number): string => {
+    const shown = names.slice(0, NAMES_MAX).join(', ');
+    return total > NAMES_MAX ? `${shown} and ${total - NAMES_MAX} more` : shown;
+  };
+
+  const conflict = tasks.length === 0 ? 'conflict' : `conflict with ${list(tasks, tasks.length)}`;
+  if (filesTotal === 0) return `${conflict}: the checks fail only on the newer commit`;
+  return `${conflict} in ${list(files, filesTotal)}`;
 }
 
 /** A reproduction that no check runs would not be seen to pass on a later commit. */

@@ -17,7 +17,7 @@ import { asCommitted } from '../../verdict/core/reproduction-rules.ts';
 import { isAssessed, isOutdated, usableReproduction } from '../../agents/core/turns.ts';
 import { sidesToCheck } from './conflicts.ts';
 import { isPick } from './merges.ts';
-import { commitMessage } from './commit-message.ts';
+import { commitMessage, type CommitVerdict } from './commit-message.ts';
 import { completionEvidence, taskEvidence } from '../../verdict/core/completion.ts';
 import { hasCommit, queuedAttempt } from '../../core/records.ts';
 import type { QueuedTask } from '../../core/task-states.ts';
@@ -38,6 +38,7 @@ const TASK_TEXT_CHARS_MAX = 16 * 1024;
 
 /** The tasks that have a landing entry, in queue order. */
 type Queue = readonly QueuedTask[];
+type CheckPayloadDraft = { -readonly [K in keyof work.CheckPayload]: work.CheckPayload[K] };
 
 /**
  * Whether a change must be checked on its own instead of in a batch. In a batch, one change could
@@ -53,24 +54,20 @@ type Queue = readonly QueuedTask[];
  */
 export function mustCheckAlone(run: work.RunRecord, task: QueuedTask): boolean {
   const { review = [], approval, files, filesTotal, reviewWithTests } = queuedAttempt(task);
-  if (isAssessed(run, task) || (task.spec.continues ?? reviewWithTests) !== undefined) return true;
-  if (
-    altersChecks(task) ||
-    review.length > 0 ||
-    approval !== undefined ||
-    task.merge !== undefined
-  ) {
-    return true;
-  }
-  if (sidesToCheck(run, task) !== undefined || files.some(({ path }) => isMigration(path))) {
-    return true;
-  }
+  if (isAssessed(run, task) || task.spec.continues !== undefined) return true;
+  if (reviewWithTests !== undefined) return true;
+  if (altersChecks(task) || review.length > 0) return true;
+  if (approval !== undefined || task.merge !== undefined) return true;
+
+  if (sidesToCheck(run, task) !== undefined) return true;
+  if (files.some(({ path }) => isMigration(path))) return true;
   // The record does not list all files of a large change.
   if (filesTotal > files.length) return true;
   // Only its own check shows what a change does to the pictures.
   if (task.spec.given && run.baseline?.verdicts.some(({ takesPictures }) => takesPictures)) {
     return true;
   }
+
   const { regeneration } = task.landing;
   if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
   if (task.suspects !== undefined || checksToImprove(run, task.spec).length > 0) return true;
@@ -101,12 +98,11 @@ export function pendingReviewReasons(
 ): readonly work.ReviewReason[] {
   // A merge is compared with the incoming commit, so it does not share the task's allowance for a
   // check that was unusable.
-  const { spec, merge } = task;
-  const judged =
-    merge === undefined || spec.allow === undefined
-      ? spec
-      : { ...spec, allow: spec.allow.filter((kind) => kind !== 'unusable-check') };
-  return pendingReasons(run, judged, queuedAttempt(task), task.landing.found);
+  let { spec } = task;
+  if (task.merge !== undefined && spec.allow !== undefined) {
+    spec = { ...spec, allow: spec.allow.filter((kind) => kind !== 'unusable-check') };
+  }
+  return pendingReasons(run, spec, queuedAttempt(task), task.landing.found);
 }
 
 /**
@@ -173,14 +169,9 @@ export function lastLandable(run: work.RunRecord, queue: Queue): QueuedTask | nu
   for (const [at, task] of queue.entries()) {
     const { stage, onto: parentCommit, commit } = task.landing;
     const alone = mustCheckAlone(run, task);
-    if (
-      !hasCommit(task.landing) ||
-      parentCommit !== onto ||
-      stage === 'landing' ||
-      (alone && at > 0)
-    ) {
-      break;
-    }
+    const continuesChain = hasCommit(task.landing) && parentCommit === onto;
+    if (!continuesChain || stage === 'landing' || (alone && at > 0)) break;
+
     if (stage === 'checked' && !isBlockedByCheck(run, task)) landable = task;
     if (alone) break;
     onto = commit;
@@ -189,7 +180,7 @@ export function lastLandable(run: work.RunRecord, queue: Queue): QueuedTask | nu
 }
 
 /**
- * Builds the payload that checks `task`. The checked tree includes the landed tasks and all changes
+ * Builds the payload that checks `task`. The checked tree includes the ready tasks and all changes
  * before it in the queue. A merge is compared with the results of the incoming commit instead of
  * the tip's. `single` is set if the change is checked alone.
  */
@@ -204,42 +195,15 @@ export function checkPayload(
   const merged = task.merge?.prepared;
   const { blob, unusable, failing } = merged?.baseline ?? currentTipBaseline(run);
 
-  const { given, title, text } = task.spec;
-  // The text of a user-written (`given`) task may name failing tests to fix, or an item that an
-  // edited test now expects.
-  const isTextNeeded = given && (failing.length > 0 || altersChecks(task));
-  const asked = isTextNeeded
-    ? { asked: { title, text: truncate(text, TASK_TEXT_CHARS_MAX, '') } }
-    : {};
-
   const earlier = [
     ...tasks.filter(({ state }) => state === READY),
     ...queue.slice(0, queue.indexOf(task)),
   ];
-  // The check uses claims only to exempt claimed files from review. A task that a person added to a
-  // live run (`addedBy`) gets no such exemption.
-  const claims = task.addedBy === undefined ? task.spec.claims : [];
   const guards = guardChecks(isPick(task) ? [] : earlier).filter(
     ({ command }) => !task.spec.checks.includes(command),
   );
 
-  // An assessment still holds if the change is applied on the commit at which it was made.
-  const attempt = queuedAttempt(task);
-  const measured = attempt.assessment?.measured;
-  const isMeasured =
-    measured !== undefined && entry.onto === entry.base && !isOutdated(task, attempt);
-
-  const isPlainMerge =
-    task.merge !== undefined &&
-    (attempt.automatic === true || task.spec.continues === undefined || isPick(task));
-  const sides = sidesToCheck(run, task);
-  const isFirst = queue.find(({ landing }) => landing.stage !== 'landing') === task;
-  const added =
-    entry.addedTests === undefined || usableReproduction(task)!.command === null
-      ? undefined
-      : measured?.reproduction;
-
-  return {
+  const payload: CheckPayloadDraft = {
     run: spec.run,
     repository: spec.repository,
     task: task.spec.id,
@@ -255,30 +219,57 @@ export function checkPayload(
     serial: baseline!.serial,
     sandbox: spec.sandbox,
     guards,
-    ...(sides && { sides }),
-    // An unusable check is one that gave no comparable result in the baseline. It holds changes for
-    // review only in a run with user-written (`given`) tasks, because other runs are unattended.
-    ...(tasks.some((each) => each.spec.given)
-      ? { unusable: unusable.map(({ check }) => check) }
-      : {}),
-    installOnline: installsOnline(run, tasks, queue, task),
-    ...(mustCheckAlone(run, task)
-      ? {
-          single: {
-            parent: merged?.base ?? entry.onto,
-            claims,
-            altersChecks: altersChecks(task),
-            ...asked,
-          },
-        }
-      : isFirst && { parent: entry.onto }),
-    ...(task.suspects && { suspects: task.suspects }),
-    ...(added === undefined ? {} : { addedTests: asCommitted(added, entry.addedTests?.renamed) }),
-    ...supersedesField(task),
-    ...(isPlainMerge || isMeasured
-      ? {}
-      : { evidence: evidenceRequest(run, task, merged?.base ?? entry.onto) }),
   };
+  const sides = sidesToCheck(run, task);
+  if (sides !== undefined) payload.sides = sides;
+  // An unusable check is one that gave no comparable result in the baseline. It holds changes for
+  // review only in a run with user-written (`given`) tasks, because other runs are unattended.
+  if (tasks.some((other) => other.spec.given)) {
+    payload.unusable = unusable.map(({ check }) => check);
+  }
+  payload.installOnline = installsOnline(run, tasks, queue, task);
+
+  const parent = merged?.base ?? entry.onto;
+  const isFirst = queue.find(({ landing }) => landing.stage !== 'landing') === task;
+  if (mustCheckAlone(run, task)) payload.single = singleCheck(task, parent, failing.length > 0);
+  else if (isFirst) payload.parent = entry.onto;
+  if (task.suspects) payload.suspects = task.suspects;
+
+  const attempt = queuedAttempt(task);
+  const measured = attempt.assessment?.measured;
+  const addsTests = entry.addedTests !== undefined && usableReproduction(task)!.command !== null;
+  if (addsTests && measured?.reproduction !== undefined) {
+    payload.addedTests = asCommitted(measured.reproduction, entry.addedTests?.renamed);
+  }
+  Object.assign(payload, supersedesField(task));
+
+  // An assessment still holds if the change is applied on the commit at which it was made.
+  const isMeasured =
+    measured !== undefined && entry.onto === entry.base && !isOutdated(task, attempt);
+  const isPlainMerge =
+    task.merge !== undefined &&
+    (attempt.automatic === true || task.spec.continues === undefined || isPick(task));
+  if (!isPlainMerge && !isMeasured) payload.evidence = evidenceRequest(run, task, parent);
+  return payload;
+}
+
+/** What the check of a single change needs to know about its task. */
+function singleCheck(
+  task: QueuedTask,
+  parent: string,
+  hasFailingChecks: boolean,
+): NonNullable<work.CheckPayload['single']> {
+  // The check uses claims only to exempt claimed files from review. A task that a person added to a
+  // live run (`addedBy`) gets no such exemption.
+  const claims = task.addedBy === undefined ? task.spec.claims : [];
+  const single = { parent, claims, altersChecks: altersChecks(task) };
+
+  // The text of a user-written (`given`) task may name failing tests to fix, or an item that an
+  // edited test now expects.
+  const { given, title, text } = task.spec;
+  const isTextNeeded = given && (hasFailingChecks || single.altersChecks);
+  if (!isTextNeeded) return single;
+  return { ...single, asked: { title, text: truncate(text, TASK_TEXT_CHARS_MAX, '') } };
 }
 
 /** `parent` is the commit that the task's change is applied on. */
@@ -292,12 +283,7 @@ export function evidenceRequest(
   const earlier = task.spec.continues;
   const depth = run.spec.evidence?.depth ?? (isAssessed(run, asChange) ? 'full' : 'quick');
   const reproduction = usableReproduction(task);
-  return {
-    parent,
-    depth,
-    ...(reproduction === undefined ? {} : { reproduction }),
-    ...(earlier && { earlier }),
-  };
+  return { parent, depth, ...(reproduction && { reproduction }), ...(earlier && { earlier }) };
 }
 
 /** Whether the dependencies of the tree that includes `task` may be fetched from the network. */
@@ -308,7 +294,7 @@ export function installsOnline(
   task: QueuedTask,
 ): boolean {
   const attempt = queuedAttempt(task);
-  // If a landed task was permitted to download its dependencies, later changes need that permission
+  // If a ready task was permitted to download its dependencies, later changes need that permission
   // too. They inherit it unless they might add dependencies of their own.
   const permitted =
     mayInstallOnline(run, task.spec, attempt) || (!altersChecks(task) && tipInstallsOnline(tasks));
@@ -328,7 +314,7 @@ export function guardChecks(
   return [...owners].map(([command, task]) => ({ task, command }));
 }
 
-/** Whether a landed task was permitted to install its dependencies from the network. */
+/** Whether a ready task was permitted to install its dependencies from the network. */
 export function tipInstallsOnline(tasks: readonly work.TaskRecord[]): boolean {
   return tasks.some(({ installOnline }) => installOnline === true);
 }
@@ -342,22 +328,22 @@ export function batchCommits(run: work.RunRecord, batch: Queue): work.LandPayloa
   return batch.map((task, at) => {
     const entry = task.landing;
     const later = batch.length - 1 - at;
-    const evidence =
-      later === 0
-        ? {
-            ...taskEvidence(
-              task,
-              completionEvidence(queuedAttempt(task), entry.found, allowedKinds(run, task.spec)),
-            ),
-            accepted: acceptedReviewReasons(task),
-          }
-        : NO_EVIDENCE;
+    const evidence = later === 0 ? checkedEvidence(run, task) : NO_EVIDENCE;
     const message = commitMessage(
       { run: run.spec, task: task.spec, attempt: queuedAttempt(task), merge: task.merge },
       { verdicts, later, ...evidence },
     );
     return { task: task.spec.id, fence: entry.fence, commit: entry.commit, message };
   });
+}
+
+function checkedEvidence(
+  run: work.RunRecord,
+  task: QueuedTask,
+): Omit<CommitVerdict, 'verdicts' | 'later'> {
+  const allowed = allowedKinds(run, task.spec);
+  const completion = completionEvidence(queuedAttempt(task), task.landing.found, allowed);
+  return { ...taskEvidence(task, completion), accepted: acceptedReviewReasons(task) };
 }
 
 /** A commit that was checked only as part of a batch has no evidence that its task is done. */

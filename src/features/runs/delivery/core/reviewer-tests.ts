@@ -30,13 +30,14 @@ export function trialField(
     baseline = run.baseline!.blob,
   } = queuedAttempt(task);
   if (review === undefined || reviewerTrial !== undefined) return {};
+
   const { base, onto, commit, change, regeneration } = task.landing;
+  const trial = { tests: review.tests, objections: review.shown ?? [] };
+  if (regeneration === undefined) return { reviewerTests: { ...trial, base, change, baseline } };
+
   // Only the composed commit has the derived files.
-  const commits =
-    regeneration === undefined
-      ? { base, change, baseline }
-      : { base: onto, change: commit, baseline: currentTipBaseline(run).blob };
-  return { reviewerTests: { tests: review.tests, objections: review.shown ?? [], ...commits } };
+  const tipBaseline = currentTipBaseline(run).blob;
+  return { reviewerTests: { ...trial, base: onto, change: commit, baseline: tipBaseline } };
 }
 
 /**
@@ -48,12 +49,9 @@ export function recordTrial(
   reviewerTrial: work.ReviewerTrial,
   measured: work.Measurements | undefined,
 ): QueuedTask {
-  const isVerifiedByOthers = measured?.verifiedByAuthor !== true;
-  return withAttempt(task, {
-    ...queuedAttempt(task),
-    reviewerTrial,
-    ...(isVerifiedByOthers && { isVerifiedByOthers }),
-  });
+  const attempt = { ...queuedAttempt(task), reviewerTrial };
+  if (measured?.verifiedByAuthor !== true) attempt.isVerifiedByOthers = true;
+  return withAttempt(task, attempt);
 }
 
 /** The reviewer's files that belong in the change's commit. */
@@ -62,9 +60,8 @@ export function testsToCommit(
   task: QueuedTask,
 ): work.Reproduction | undefined {
   const { reviewerTrial: trial } = queuedAttempt(task);
-  return trial?.leftOut !== undefined || task.merge !== undefined || mustSendBack(run, task)
-    ? undefined
-    : trial?.passing;
+  if (trial?.leftOut !== undefined || task.merge !== undefined) return undefined;
+  return mustSendBack(run, task) ? undefined : trial?.passing;
 }
 
 /**
@@ -82,23 +79,18 @@ export function leaveOutReviewerTests(
   if (obstacle === undefined) return null;
 
   const attempt = queuedAttempt(task);
-  const leftOut = truncate(
-    `${'rule' in obstacle ? 'with them the checks fail' : 'they would need review'}: ${obstacle.detail}`,
-    REASON_CHARS_MAX,
-    '...',
-  );
+  const effect = 'rule' in obstacle ? 'with them the checks fail' : 'they would need review';
+  const leftOut = truncate(`${effect}: ${obstacle.detail}`, REASON_CHARS_MAX, '...');
+
   // The repair passed on its own base, but may not hold on a newer tip.
   const isInDoubt =
     attempt.reviewWithTests!.shown !== undefined &&
     violations.some(({ rule }) => rule === 'test-failed');
-  const doubts = isInDoubt
-    ? [{ kind: 'reviewer', detail: `the reviewer's tests pass alone, but ${leftOut}` } as const]
-    : [];
-  return {
-    ...attempt,
-    reviewerTrial: { ...attempt.reviewerTrial!, leftOut },
-    review: [...(attempt.review ?? []), ...doubts],
-  };
+  const review = [...(attempt.review ?? [])];
+  if (isInDoubt) {
+    review.push({ kind: 'reviewer', detail: `the reviewer's tests pass alone, but ${leftOut}` });
+  }
+  return { ...attempt, reviewerTrial: { ...attempt.reviewerTrial!, leftOut }, review };
 }
 
 /** Adds the outcome of the reviewer's tests to what the check found. */
@@ -116,22 +108,16 @@ export function withReviewerTrial(task: QueuedTask, found: Found): Found {
   const newest = task.attempts
     .filter(({ role }) => role === undefined)
     .toSorted((a, b) => b.fence - a.fence)[0]!;
-  const evidence = reviewerEvidence(
-    review,
-    trial,
-    review.shown === undefined ? '' : (newest.explanation ?? newest.said),
-  );
-  const committed =
-    added === undefined
-      ? []
-      : asCommitted({ tests: [], paths: evidence.committed }, added.renamed).paths;
-  const author = isVerifiedByOthers &&
-    (found.verifiedBy?.length ?? 0) > 0 && { verifiedByAuthor: false };
-  return {
-    ...found,
-    review: reasons,
-    measured: { ...found.measured, ...author, reviewer: { ...evidence, committed } },
-  };
+  const answer = review.shown === undefined ? '' : (newest.explanation ?? newest.said);
+  const evidence = reviewerEvidence(review, trial, answer);
+  const files = { tests: [], paths: evidence.committed };
+  const committed = added === undefined ? [] : asCommitted(files, added.renamed).paths;
+
+  const measured = { ...found.measured };
+  const isVerified = (found.verifiedBy?.length ?? 0) > 0;
+  if (isVerified && isVerifiedByOthers) measured.verifiedByAuthor = false;
+  measured.reviewer = { ...evidence, committed };
+  return { ...found, review: reasons, measured };
 }
 
 /**
@@ -140,9 +126,10 @@ export function withReviewerTrial(task: QueuedTask, found: Found): Found {
  */
 export function mustSendBack({ spec: { limits } }: work.RunRecord, task: QueuedTask): boolean {
   const { reviewerTrial, editedBy, approval } = queuedAttempt(task);
-  if ((reviewerTrial?.failed ?? 0) === 0 || (editedBy ?? approval ?? task.merge) !== undefined) {
-    return false;
-  }
+  const hasObjection = (reviewerTrial?.failed ?? 0) !== 0;
+  const hasPersonActed = editedBy !== undefined || approval !== undefined;
+  if (!hasObjection || hasPersonActed || task.merge !== undefined) return false;
+
   return (
     task.objectedAtReply !== amendmentCount(task) &&
     task.failures + 1 < limits.attemptsMax &&
@@ -167,10 +154,12 @@ export function findStandingReview(
 ): Pick<work.AttemptRecord, 'reviewWithTests' | 'review'> | undefined {
   const { reviewWithTests, resolves, review = [] } = lastAttempt(task);
   if (reviewWithTests !== undefined) return { reviewWithTests };
+
   const objected = findObjected(task);
-  if (objected === undefined || (resolves !== undefined && resolves !== objected.resolves)) {
-    return undefined;
-  }
+  if (objected === undefined) return undefined;
+  const resolvesNewConflict = resolves !== undefined && resolves !== objected.resolves;
+  if (resolvesNewConflict) return undefined;
+
   const incomplete = (objected.review ?? []).filter(({ kind }) => kind === 'incomplete');
   return { reviewWithTests: objected.reviewWithTests!, review: [...incomplete, ...review] };
 }

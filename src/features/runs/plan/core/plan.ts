@@ -18,7 +18,7 @@
  */
 import { formatDuration } from '../../../../core/kernel/duration.ts';
 import { canonicalJson, sha256Hex } from '../../../../core/kernel/index.ts';
-import { buildDag, buildDependencyDag } from '../../../../core/structures/dag.ts';
+import { buildDag, buildDependencyDag, type Dag } from '../../../../core/structures/dag.ts';
 import { bounds, heft } from '../../../../core/structures/heft.ts';
 import { costLimit } from '../../budget/cost-limit.ts';
 import type { work } from '../../contracts/index.ts';
@@ -117,38 +117,9 @@ const DURATION_MAX = 30 * 86_400_000;
 /** Computes the plan in O(tasks × slots). Never throws on tasks that `parseTasks` returned. */
 export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): PlanResult {
   const { checks, limits } = input;
-  const agents = taskAgents(input);
-  const problems: string[] = [];
+  const agentsByName = new Map(taskAgents(input).map((agent) => [agent.name, agent]));
   const graph = buildDependencyDag(tasks);
-  if (!graph.ok) {
-    for (const problem of graph.problems) {
-      if (problem.kind === 'cycle') {
-        problems.push(`tasks have a circular dependency: ${problem.path.join(' -> ')}`);
-      } else if (problem.kind === 'unknown') {
-        problems.push(`${problem.id} needs ${problem.need}, which is not a task of this run`);
-      } else {
-        problems.push(`the id ${problem.id} is used twice`);
-      }
-    }
-  }
-
-  const agentsByName = new Map(agents.map((agent) => [agent.name, agent]));
-  for (const task of tasks) {
-    if (task.agent !== null && !agentsByName.has(task.agent)) {
-      problems.push(`${task.id} asks for the agent ${task.agent}, which this run does not have`);
-    }
-    // `mends` names a check that the task must repair. In a user-written (`given`) task, the name
-    // may be wrong.
-    if (task.given && task.mends !== null && !checks.some((check) => check.name === task.mends)) {
-      const names =
-        checks.length === 0
-          ? 'it has none'
-          : `it has: ${checks.map((check) => check.name).join(', ')}`;
-      problems.push(
-        `${task.id} repairs the check ${task.mends}, which this run does not have; ${names}`,
-      );
-    }
-  }
+  const problems = findProblems(tasks, graph, agentsByName, checks);
   if (!graph.ok || problems.length > 0) return { ok: false, problems };
 
   const slotsPerTask = Math.max(1, Math.floor(limits.agentsMax / tasks.length));
@@ -162,30 +133,18 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   const agentSlots = Math.max(1, Math.min(limits.agentsMax, tasks.length, SLOTS_MAX));
   const gateSlots = Math.max(1, Math.min(limits.checksMax, tasks.length, SLOTS_MAX));
 
-  // Task i becomes two nodes: 2i is the agent's work and 2i+1 its checks. Each can run only on its
-  // own kind of slot. The edges `from[k]` to `to[k]` lead from a task's work to its checks, and
-  // from its checks to the work of its dependents.
-  const from: number[] = [];
-  const to: number[] = [];
-  const { dag } = graph;
-  for (let i = 0; i < tasks.length; i++) {
-    from.push(2 * i);
-    to.push(2 * i + 1);
-    for (let e = dag.successorStart[i]!; e < dag.successorStart[i + 1]!; e++) {
-      from.push(2 * i + 1);
-      to.push(2 * dag.successor[e]!);
-    }
-  }
-  const built = buildDag(2 * tasks.length, from, to);
+  const built = buildStepDag(graph.dag, tasks.length);
   if (!built.ok) return { ok: false, problems: ['the tasks have a circular dependency'] };
 
   const slots = agentSlots + gateSlots;
   // The duration of each node on each slot, one row per node. `Infinity` keeps a node off the wrong
   // kind of slot.
   const cost = new Float64Array(2 * tasks.length * slots).fill(Infinity);
-  for (let i = 0; i < tasks.length; i++) {
-    cost.fill(estimates[i]!.ms, 2 * i * slots, 2 * i * slots + agentSlots);
-    cost.fill(checkTimes[i]!, (2 * i + 1) * slots + agentSlots, (2 * i + 2) * slots);
+  for (const [i, { ms }] of estimates.entries()) {
+    const workRow = 2 * i * slots;
+    const checkRow = workRow + slots;
+    cost.fill(ms, workRow, workRow + agentSlots);
+    cost.fill(checkTimes[i]!, checkRow + agentSlots, checkRow + slots);
   }
 
   const problem = { dag: built.dag, processors: slots, cost };
@@ -196,14 +155,15 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   for (const node of schedule.order) {
     if (node % 2 === 1) continue;
     const i = node / 2;
+    const { ms, source } = estimates[i]!;
     rows.push({
       id: tasks[i]!.id,
       worker: schedule.processor[node]! + 1,
       start: schedule.start[node]!,
       finish: schedule.finish[node]!,
       landed: schedule.finish[node + 1]!,
-      estimate: estimates[i]!.ms,
-      source: estimates[i]!.source,
+      estimate: ms,
+      source,
     });
   }
 
@@ -246,6 +206,61 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   };
 }
 
+function findProblems(
+  tasks: readonly work.TaskSpec[],
+  graph: ReturnType<typeof buildDependencyDag>,
+  agentsByName: ReadonlyMap<string, work.AgentSpec>,
+  checks: readonly work.CheckSpec[],
+): string[] {
+  const problems: string[] = [];
+  if (!graph.ok) {
+    for (const problem of graph.problems) {
+      if (problem.kind === 'cycle') {
+        problems.push(`tasks have a circular dependency: ${problem.path.join(' -> ')}`);
+      } else if (problem.kind === 'unknown') {
+        problems.push(`${problem.id} needs ${problem.need}, which is not a task of this run`);
+      } else {
+        problems.push(`the id ${problem.id} is used twice`);
+      }
+    }
+  }
+
+  for (const task of tasks) {
+    if (task.agent !== null && !agentsByName.has(task.agent)) {
+      problems.push(`${task.id} asks for the agent ${task.agent}, which this run does not have`);
+    }
+    // `mends` names a check that the task must repair. In a user-written (`given`) task, the name
+    // may be wrong.
+    if (task.given && task.mends !== null && !checks.some((check) => check.name === task.mends)) {
+      const names = checks.map((check) => check.name);
+      const known = names.length === 0 ? 'it has none' : `it has: ${names.join(', ')}`;
+      problems.push(
+        `${task.id} repairs the check ${task.mends}, which this run does not have; ${known}`,
+      );
+    }
+  }
+  return problems;
+}
+
+/**
+ * Task i becomes two nodes: 2i is the agent's work and 2i+1 its checks. Each can run only on its
+ * own kind of slot. The edges `from[k]` to `to[k]` lead from a task's work to its checks, and from
+ * its checks to the work of its dependents.
+ */
+function buildStepDag(dag: Dag, taskCount: number): ReturnType<typeof buildDag> {
+  const from: number[] = [];
+  const to: number[] = [];
+  for (let i = 0; i < taskCount; i++) {
+    from.push(2 * i);
+    to.push(2 * i + 1);
+    for (let e = dag.successorStart[i]!; e < dag.successorStart[i + 1]!; e++) {
+      from.push(2 * i + 1);
+      to.push(2 * dag.successor[e]!);
+    }
+  }
+  return buildDag(2 * taskCount, from, to);
+}
+
 /**
  * Hashes the plan. Tasks and rows are serialized as arrays, which is several times faster than
  * sorting keys for canonical JSON.
@@ -255,20 +270,33 @@ function hashPlan(
   { agents, checks, limits, routing, evidence }: PlanInput,
   rows: readonly PlanRow[],
 ): string {
-  const taskRows = tasks.map((t) => {
-    const row = [t.id, t.title, t.text, t.needs, t.claims, t.checks, t.agent, t.estimate, t.given];
-    // Optional fields are appended only when present, so that the hash of a task without them is
-    // stable across releases.
-    if (t.directory !== undefined) {
-      return [...row, t.allow ?? [], t.mends, t.capabilities ?? [], t.directory];
-    }
-    if (t.capabilities !== undefined) return [...row, t.allow ?? [], t.mends, t.capabilities];
-    return t.allow === undefined && t.mends === null ? row : [...row, t.allow ?? [], t.mends];
-  });
+  const taskRows = tasks.map(hashedFields);
   const planned = rows.map((row) => [row.id, row.worker, row.start, row.finish, row.landed]);
+  const settings = {
+    agents,
+    checks,
+    limits,
+    ...(routing && { routing }),
+    ...(evidence && { evidence }),
+  };
   return sha256Hex(
-    `${canonicalJson({ agents, checks, limits, ...(routing === undefined ? {} : { routing }), ...(evidence === undefined ? {} : { evidence }) })}\n${JSON.stringify(taskRows)}\n${JSON.stringify(planned)}`,
+    `${canonicalJson(settings)}\n${JSON.stringify(taskRows)}\n${JSON.stringify(planned)}`,
   );
+}
+
+/**
+ * Optional fields are appended only when present, so that the hash of a task without them is stable
+ * across releases.
+ */
+function hashedFields(task: work.TaskSpec): unknown[] {
+  const { id, title, text, needs, claims, checks, agent, estimate, given } = task;
+  const row = [id, title, text, needs, claims, checks, agent, estimate, given];
+
+  const { allow, mends, capabilities, directory } = task;
+  if (directory !== undefined) return [...row, allow ?? [], mends, capabilities ?? [], directory];
+  if (capabilities !== undefined) return [...row, allow ?? [], mends, capabilities];
+  if (allow !== undefined || mends !== null) return [...row, allow ?? [], mends];
+  return row;
 }
 
 /**
@@ -294,9 +322,8 @@ function estimateWork(
  */
 function checkPasses(task: work.TaskSpec, input: PlanInput): number {
   const { reproduce, candidates, require: label } = input.evidence ?? {};
-  return task.given && (reproduce ?? candidates ?? label) !== undefined
-    ? attemptCounts(input, task).least + 1
-    : 1;
+  const demandsEvidence = task.given && (reproduce ?? candidates ?? label) !== undefined;
+  return demandsEvidence ? attemptCounts(input, task).least + 1 : 1;
 }
 
 function estimateAttempt(
@@ -305,13 +332,17 @@ function estimateAttempt(
 ): { ms: number; source: PlanRow['source'] } {
   const { durations = {} } = input;
   if (task.estimate > 0) return { ms: task.estimate, source: 'given' };
+
+  const measured = measuredDuration(durations.tasks, task.id);
+  if (measured !== null) return { ms: measured, source: 'measured' };
+
   // A task that names no agent may go to any of them, so assume the slowest.
   const names = task.agent === null ? taskAgents(input).map((agent) => agent.name) : [task.agent];
   const byAgent = names
     .map((name) => measuredDuration(durations.agents, name) ?? 0)
     .reduce((a, b) => Math.max(a, b), 0);
-  const ms = measuredDuration(durations.tasks, task.id) ?? (byAgent > 0 ? byAgent : null);
-  return ms === null ? { ms: ATTEMPT_DEFAULT, source: 'default' } : { ms, source: 'measured' };
+  if (byAgent > 0) return { ms: byAgent, source: 'measured' };
+  return { ms: ATTEMPT_DEFAULT, source: 'default' };
 }
 
 function checkTime(name: string, { durations = {} }: PlanInput): number {
@@ -322,8 +353,8 @@ function measuredDuration(
   table: Readonly<Record<string, number>> | undefined,
   name: string,
 ): number | null {
-  const ms =
-    table !== undefined && Object.hasOwn(table, name) ? Math.round(table[name]!) : Number.NaN;
+  if (table === undefined || !Object.hasOwn(table, name)) return null;
+  const ms = Math.round(table[name]!);
   return ms >= 0 && ms <= DURATION_MAX ? ms : null;
 }
 
@@ -339,14 +370,13 @@ function worstCaseCost(
 ): number | null {
   const { limits } = input;
   let highestPrice: number | null = 0;
-  for (const agent of agents.values()) {
-    highestPrice =
-      highestPrice === null || agent.attemptPrice === null
-        ? null
-        : Math.max(highestPrice, agent.attemptPrice);
+  for (const { attemptPrice } of agents.values()) {
+    if (highestPrice === null || attemptPrice === null) highestPrice = null;
+    else highestPrice = Math.max(highestPrice, attemptPrice);
   }
   const reproducer = input.agents.find(({ name }) => name === input.evidence?.reproduce?.agent);
   const reviewPrice = input.reviewer === undefined ? 0 : input.reviewer.attemptPrice;
+
   let total = 0;
   for (const task of tasks) {
     const price = task.agent === null ? highestPrice : agents.get(task.agent)!.attemptPrice;
@@ -356,6 +386,7 @@ function worstCaseCost(
     if (price === null || reproductionPrice === null || reviewPrice === null) return null;
     total += (price + reviewPrice) * (most - reproductions) + reproductionPrice * reproductions;
   }
+
   const most = Math.min(total, Number.MAX_SAFE_INTEGER);
   return Math.min(most, costLimit(limits) ?? most);
 }
@@ -368,13 +399,15 @@ function formatRecommendation(
   limits: work.Limits,
 ): string {
   if (tasks === 0) return 'Nothing to do: there is no open task.';
-  const overTimeNote =
-    plan.makespan > limits.wallTime
-      ? `; more than the ${formatDuration(limits.wallTime)} allowed, the rest is left for a resumed run`
-      : '';
   const { makespan, sequential, criticalLength, gateLength } = plan;
+  let overTimeNote = '';
+  if (makespan > limits.wallTime) {
+    overTimeNote = `; more than the ${formatDuration(limits.wallTime)} allowed, the rest is left for a resumed run`;
+  }
+
   if (tasks === 1) {
-    return `${makespan < sequential ? 'Parallel' : 'Sequential'}: one task, about ${formatDuration(makespan)} with its checks${overTimeNote}.`;
+    const mode = makespan < sequential ? 'Parallel' : 'Sequential';
+    return `${mode}: one task, about ${formatDuration(makespan)} with its checks${overTimeNote}.`;
   }
   if (swarm) {
     const tenths = Math.round((sequential * 10) / makespan);
@@ -385,15 +418,14 @@ function formatRecommendation(
   if (limits.agentsMax === 1) {
     return `Sequential: the limit is one agent at a time, about ${formatDuration(makespan)} for ${tasks} tasks${overTimeNote}.`;
   }
-  const why =
-    gateLength >= criticalLength
-      ? `the checks of all changes alone take ${formatDuration(gateLength)}`
-      : `${plan.criticalPath.length} of the ${tasks} tasks depend on each other and take ${formatDuration(criticalLength)} in sequence`;
+
+  const checksReason = `the checks of all changes alone take ${formatDuration(gateLength)}`;
+  const chainReason = `${plan.criticalPath.length} of the ${tasks} tasks depend on each other and take ${formatDuration(criticalLength)} in sequence`;
+  const why = gateLength >= criticalLength ? checksReason : chainReason;
+
   const withMore = formatDuration(makespan);
   const withOne = formatDuration(sequential);
-  const saving =
-    withMore === withOne
-      ? `no time, about ${withOne} either way`
-      : `little, about ${withMore} instead of ${withOne}`;
+  let saving = `little, about ${withMore} instead of ${withOne}`;
+  if (withMore === withOne) saving = `no time, about ${withOne} either way`;
   return `Sequential: more agents would save ${saving}, because ${why}${overTimeNote}.`;
 }

@@ -73,39 +73,39 @@ export function chooseRoutes(
   const generalAgents = agents.filter((agent) => agent.only === null);
   if (generalAgents.length === 1) {
     const { capabilities = [] } = task.spec;
-    return singleRoute(
-      'only-agent',
-      `the only available agent${capabilities.length === 0 ? '' : ` with ${capabilities.join(', ')}`}`,
-    );
+    const having = capabilities.length === 0 ? '' : ` with ${capabilities.join(', ')}`;
+    return singleRoute('only-agent', `the only available agent${having}`);
   }
   if (routing.strategy === 'round-robin') {
-    return next.again?.agent === next.agent
-      ? singleRoute('repair', REPAIR_DETAIL)
-      : singleRoute('turn', 'round robin');
+    if (next.again?.agent === next.agent) return singleRoute('repair', REPAIR_DETAIL);
+    return singleRoute('turn', 'round robin');
   }
 
   const known = estimates().forTask(generalAgents, task.spec);
-  const all =
-    routing.strategy === 'reputation' ? known : known.map((one) => ({ ...one, score: null }));
-  const { rule, detail, first, thieves } = chooseAgent(run, task, next, all);
+  const usesScores = routing.strategy === 'reputation';
+  const all = usesScores ? known : known.map((estimate) => ({ ...estimate, score: null }));
+  const { rule, detail, first, thieves } = chooseAgent(routing, run.limits, task, next, all);
 
   // An escalation starts from a clean tree, with the errors of the earlier attempts.
   const startingPoint = ({ agent }: Estimate): Omit<AttemptChoice, 'agent'> =>
     rule === 'escalation' && agent !== next.again?.agent ? { tier: 3, again: null } : next;
-  const routeTo = (one: Estimate, why: work.RouteReason): Route => ({
-    ...startingPoint(one),
-    agent: one.agent,
-    why: {
-      rule: why.rule,
-      detail: `${why.detail}${why.detail === '' ? '' : ' '}(${formatEstimate(one)})`,
-    },
-  });
+  const routeTo = (estimate: Estimate, why: work.RouteReason): Route => {
+    const figures = `(${formatEstimate(estimate)})`;
+    const explained = why.detail === '' ? figures : `${why.detail} ${figures}`;
+    return {
+      ...startingPoint(estimate),
+      agent: estimate.agent,
+      why: { rule: why.rule, detail: explained },
+    };
+  };
+
   const allowed = thieves.filter(
-    (one) => one !== first && (routing.strategy !== 'cheapest' || !costsMore(one, first)),
+    (estimate) =>
+      estimate !== first && (routing.strategy !== 'cheapest' || !costsMore(estimate, first)),
   );
   return [
     routeTo(first, { rule, detail }),
-    ...allowed.map((one) => routeTo(one, { rule: 'stolen', detail: '' })),
+    ...allowed.map((estimate) => routeTo(estimate, { rule: 'stolen', detail: '' })),
   ];
 }
 
@@ -133,33 +133,32 @@ const REPAIR_DETAIL = 'continues from its rejected diff and the error';
  * - Another agent's takeover is expected to cost less than the repair.
  */
 function chooseAgent(
-  { routing, limits }: RoutingSpec,
+  routing: work.Routing,
+  limits: work.Limits,
   task: work.TaskRecord,
   { again, tier }: AttemptChoice,
   all: readonly Estimate[],
 ): Choice {
   const viable = viableAgents(all);
   // A task on the plan's critical path goes to the most successful agent instead of the cheapest.
-  const isCritical = task.spec.critical === true && routing!.strategy !== 'cheapest';
+  const isCritical = task.spec.critical === true && routing.strategy !== 'cheapest';
   const ranking = isCritical ? rankBySuccess(viable, task.order) : rankByCost(viable, task.order);
+
   const last = task.attempts.at(-1);
-  const author = all.find(
-    ({ agent }) => agent === (last?.resumable === true ? last : again)?.agent,
-  );
+  const isInterrupted = last?.resumable === true;
+  const continued = isInterrupted ? last : again;
+  const author = all.find(({ agent }) => agent === continued?.agent);
   const isLastChance = task.failures > 0 && task.failures + 1 >= limits.attemptsMax;
+
   const choice = (first: Estimate, rule: Choice['rule'], detail: string): Choice => {
     // On a task's last attempt, only an agent that is as strong as `first` and has not failed the
     // task more often may steal it.
-    const isAsGood = (one: Estimate): boolean =>
-      !isStronger(first, one) && agentFailureCount(task, one) <= agentFailureCount(task, first);
-    return {
-      rule,
-      detail,
-      first,
-      thieves: isLastChance
-        ? ranking.order.filter(isAsGood)
-        : stealingCandidates(all, ranking.order),
-    };
+    const isAsGood = (estimate: Estimate): boolean =>
+      !isStronger(first, estimate) &&
+      agentFailureCount(task, estimate) <= agentFailureCount(task, first);
+    const { order } = ranking;
+    const thieves = isLastChance ? order.filter(isAsGood) : stealingCandidates(all, order);
+    return { rule, detail, first, thieves };
   };
   const escalation = (): Choice =>
     choice(
@@ -167,25 +166,22 @@ function chooseAgent(
       'escalation',
       `most likely to finish the task after ${formatFailedAttempts(task)}`,
     );
+
   if (author === undefined) {
+    if (tier === 3 || isLastChance) return escalation();
     const { rule, detail } = explainFirstChoice(ranking, isCritical);
-    return tier === 3 || isLastChance ? escalation() : choice(ranking.order[0]!, rule, detail);
+    return choice(ranking.order[0]!, rule, detail);
   }
-  if (last?.resumable === true) {
-    return choice(author, 'continued', 'continues its interrupted attempt');
-  }
+  if (isInterrupted) return choice(author, 'continued', 'continues its interrupted attempt');
   if (isRejectedByPerson(again)) return choice(author, 'repair', REPAIR_DETAIL);
-  if ((isLastChance || !viable.includes(author)) && viable.some((one) => isStronger(one, author))) {
-    return escalation();
-  }
+
+  const needsStronger = isLastChance || !viable.includes(author);
+  if (needsStronger && viable.some((other) => isStronger(other, author))) return escalation();
+
   const instead = isLastChance ? undefined : cheaperThanRepair(author, viable);
-  return instead === undefined
-    ? choice(author, 'repair', REPAIR_DETAIL)
-    : choice(
-        instead,
-        'escalation',
-        `expected to cost less in the end than a repair by ${author.agent}`,
-      );
+  if (instead === undefined) return choice(author, 'repair', REPAIR_DETAIL);
+  const detail = `expected to cost less in the end than a repair by ${author.agent}`;
+  return choice(instead, 'escalation', detail);
 }
 
 function explainFirstChoice(
@@ -195,10 +191,12 @@ function explainFirstChoice(
   if (inTurn) {
     return { rule: 'turn', detail: 'its turn among agents of similar cost and success rate' };
   }
+
+  const first = order[0]!;
   if (byScore) {
     return {
       rule: 'reputation',
-      detail: `its score of ${(order[0]!.score! / 1000).toFixed(2)} is the best among agents of similar cost and success rate`,
+      detail: `its score of ${(first.score! / 1000).toFixed(2)} is the best among agents of similar cost and success rate`,
     };
   }
   if (isCritical) {
@@ -207,19 +205,21 @@ function explainFirstChoice(
       detail: 'the task is on the critical path, and this agent is the most likely to finish it',
     };
   }
-  const first = order[0]!;
   if (first.cost === null) return { rule: 'cost', detail: 'the other agents fail more often' };
+
+  const costPerTask = first.cost / first.rate;
   const isBetter = ({ cost, rate }: Estimate): boolean =>
-    cost !== null && cost / rate < first.cost! / first.rate;
-  return order.some(isBetter)
-    ? {
-        rule: 'exploration',
-        detail: 'exploration: its cost per finished task may prove the lowest',
-      }
-    : {
-        rule: 'cost',
-        detail: 'lowest expected cost per finished task among the agents that usually succeed',
-      };
+    cost !== null && cost / rate < costPerTask;
+  if (order.some(isBetter)) {
+    return {
+      rule: 'exploration',
+      detail: 'exploration: its cost per finished task may prove the lowest',
+    };
+  }
+  return {
+    rule: 'cost',
+    detail: 'lowest expected cost per finished task among the agents that usually succeed',
+  };
 }
 
 /**
@@ -230,15 +230,18 @@ function chooseEscalationAgent(task: work.TaskRecord, all: readonly Estimate[]):
   // Break ties in favour of the agent listed after the one that failed last.
   const after = all.findIndex(({ agent }) => agent === task.attempts.at(-1)?.agent) + 1;
   const viable = viableAgents([...all.slice(after), ...all.slice(0, after)]);
-  const least = Math.min(...viable.map((one) => agentFailureCount(task, one)));
-  const leastFailed = viable.filter((one) => agentFailureCount(task, one) === least);
+
+  const least = Math.min(...viable.map((estimate) => agentFailureCount(task, estimate)));
+  const leastFailed = viable.filter((estimate) => agentFailureCount(task, estimate) === least);
   const fresh = rankBySuccess(leastFailed, 0).order[0]!;
-  const best = rankBySuccess(viable, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
+  const best =
+    rankBySuccess(viable, 0).order.find((estimate) => isStronger(estimate, fresh)) ?? fresh;
+
   // Give a more expensive agent a chance if its optimistic success rate at takeovers is higher.
   // Such agents often get only escalations, and one early failure would otherwise exclude them for
   // good.
   const promising = leastFailed.filter(
-    (one) => costsMore(one, best) && one.takeoverUpper > best.takeoverUpper,
+    (estimate) => costsMore(estimate, best) && estimate.takeoverUpper > best.takeoverUpper,
   );
   return promising.length === 0 ? best : rankBySuccess(promising, 0).order[0]!;
 }
@@ -259,14 +262,14 @@ function isRejectedByPerson(attempt: work.AttemptRecord | null): boolean {
 
 function formatEstimate(estimate: Estimate): string {
   const { cost, rate } = estimate;
+  let price = 'cost unknown';
+  if (cost !== null) {
+    const decimals = cost > 0 && cost < 10_000 ? 4 : 2;
+    price = `$${(cost / 1e6).toFixed(decimals)} per attempt`;
+  }
+
   const verdicts = Math.round(verdictCount(estimate));
-  const price =
-    cost === null
-      ? 'cost unknown'
-      : `$${(cost / 1e6).toFixed(cost > 0 && cost < 10_000 ? 4 : 2)} per attempt`;
-  const success =
-    verdicts === 0
-      ? 'no verdicts yet'
-      : `${Math.round(rate * 100)} % success estimated from ${verdicts} verdict${verdicts === 1 ? '' : 's'}`;
-  return `${price}, ${success}`;
+  if (verdicts === 0) return `${price}, no verdicts yet`;
+  const noun = verdicts === 1 ? 'verdict' : 'verdicts';
+  return `${price}, ${Math.round(rate * 100)} % success estimated from ${verdicts} ${noun}`;
 }
