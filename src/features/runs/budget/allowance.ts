@@ -83,14 +83,10 @@ export function allot(
   const tokenVerdict = checkTokenLimits(run, tasks, agent);
   if (tokenVerdict !== null) return tokenVerdict;
 
-  const spec = purpose === 'review' ? run.spec.reviewer : agentNamed(run.spec, agent);
+  const spec = agentSpec(run, agent, purpose);
   const costs = completeCosts(tasks, agent, purpose);
   const price = flatPrice(spec);
-  const mean =
-    costs.length === 0
-      ? null
-      : Math.ceil(costs.reduce((total, cost) => total + cost) / costs.length);
-  const expected = mean ?? spec?.attemptPrice ?? null;
+  const expected = meanCost(costs) ?? spec?.attemptPrice ?? null;
   const needed = requiredBudget(run, tasks, agent, purpose);
 
   for (const { limit, held, draws } of costBalances(run, runningDraws(run, tasks), agent)) {
@@ -110,11 +106,18 @@ export function requiredBudget(
   agent: string,
   purpose: Purpose,
 ): number {
-  const spec = purpose === 'review' ? run.spec.reviewer : agentNamed(run.spec, agent);
-  return (
-    flatPrice(spec) ??
-    minimumBudget(spec, purpose === 'continuation' ? [] : completeCosts(tasks, agent, purpose))
-  );
+  const spec = agentSpec(run, agent, purpose);
+  const costs = purpose === 'continuation' ? [] : completeCosts(tasks, agent, purpose);
+  return flatPrice(spec) ?? minimumBudget(spec, costs);
+}
+
+function agentSpec(run: Spender, agent: string, purpose: Purpose): work.AgentSpec | undefined {
+  return purpose === 'review' ? run.spec.reviewer : agentNamed(run.spec, agent);
+}
+
+function meanCost(costs: readonly number[]): number | null {
+  if (costs.length === 0) return null;
+  return Math.ceil(costs.reduce((total, cost) => total + cost) / costs.length);
 }
 
 /** An interrupted attempt does not show what a complete one costs. */
@@ -122,10 +125,10 @@ function completeCosts(tasks: readonly TaskUsage[], agent: string, purpose: Purp
   const attempts = tasks
     .flatMap((task) => task.attempts)
     .filter(({ outcome }) => outcome !== 'interrupted');
-  const costs =
-    purpose === 'review'
-      ? attempts.map(({ reviewCost }) => reviewCost ?? 0)
-      : attempts.map((attempt) => (attempt.agent === agent ? (attempt.cost ?? 0) : 0));
+  const costs = attempts.map((attempt) => {
+    if (purpose === 'review') return attempt.reviewCost ?? 0;
+    return attempt.agent === agent ? (attempt.cost ?? 0) : 0;
+  });
   return costs.filter((cost) => cost > 0);
 }
 
@@ -136,14 +139,11 @@ function completeCosts(tasks: readonly TaskUsage[], agent: string, purpose: Purp
 function minimumBudget(agent: work.AgentSpec | undefined, costs: readonly number[]): number {
   const { budgetMicrosMin } = AGENT_FORMATS[agent?.usage ?? 'none'];
   if (budgetMicrosMin === null) {
-    return costs.reduce(
-      (most, cost) => Math.max(most, cost),
-      Math.max(1, agent?.attemptPrice ?? 0),
-    );
+    const lowest = Math.max(1, agent?.attemptPrice ?? 0);
+    return costs.reduce((most, cost) => Math.max(most, cost), lowest);
   }
-  return costs.length === 0
-    ? budgetMicrosMin
-    : costs.reduce((least, cost) => Math.min(least, cost));
+  if (costs.length === 0) return budgetMicrosMin;
+  return costs.reduce((least, cost) => Math.min(least, cost));
 }
 
 /**
@@ -159,31 +159,34 @@ function checkTokenLimits(
   const { limits } = run.spec;
   const used = run.used ?? {};
   const attempts = tasks.flatMap((task) => task.attempts);
-  const meanTokens = (by: string): number => {
+  const meanTokens = (name: string): number => {
     const finished = attempts.filter(
-      (each) => each.agent === by && each.durationMs !== null,
-    ).length;
-    return (used[by]?.tokens ?? 0) / Math.max(1, finished);
+      (attempt) => attempt.agent === name && attempt.durationMs !== null,
+    );
+    return (used[name]?.tokens ?? 0) / Math.max(1, finished.length);
   };
+
   const agentLimit = limits.agents?.find(({ name }) => name === agent)?.tokens;
-  for (const [scope, who, max] of [
-    ['agent', agent, agentLimit] as const,
-    ['run', run.spec.run, limits.all?.tokens] as const,
-  ]) {
+  const tokenLimits = [
+    { scope: 'agent', who: agent, max: agentLimit },
+    { scope: 'run', who: run.spec.run, max: limits.all?.tokens },
+  ] as const;
+  for (const { scope, who, max } of tokenLimits) {
     if (max === undefined) continue;
-    const isInScope = (by: string): boolean => scope === 'run' || by === agent;
-    const tokens = Object.entries(used).reduce(
-      (all, [by, each]) => all + (isInScope(by) ? each.tokens : 0),
-      0,
-    );
-    const running = attempts.filter(
-      (each) => each.endedAt === null && each.durationMs === null && isInScope(each.agent),
-    );
-    const reserved = running.reduce((all, each) => all + meanTokens(each.agent), 0);
+    const isInScope = (name: string): boolean => scope === 'run' || name === agent;
+    let tokens = 0;
+    for (const [name, usage] of Object.entries(used)) {
+      if (isInScope(name)) tokens += usage.tokens;
+    }
+    let reserved = 0;
+    for (const attempt of attempts) {
+      const isRunning = attempt.endedAt === null && attempt.durationMs === null;
+      if (isRunning && isInScope(attempt.agent)) reserved += meanTokens(attempt.agent);
+    }
+
     if (tokens + reserved + meanTokens(agent) <= max) continue;
-    return reserved > 0
-      ? { kind: 'wait' }
-      : { kind: 'over', over: { scope, who, what: 'tokens', used: tokens, max } };
+    if (reserved > 0) return { kind: 'wait' };
+    return { kind: 'over', over: { scope, who, what: 'tokens', used: tokens, max } };
   }
   return null;
 }

@@ -11,6 +11,8 @@ type Add = (path: string[], message: string) => void;
 
 const SERVERS = Object.keys(KNOWN_SERVICES);
 const list = (value: unknown): unknown[] => (Array.isArray(value) ? value : []);
+const entries = (value: unknown): [string, unknown][] =>
+  isRecord(value) ? Object.entries(value) : [];
 
 /**
  * Makes the names of jobs and the values of variables text as it was typed, so that `3.10` does not
@@ -31,7 +33,8 @@ export function keepJobTexts(document: Document): number[] {
   visit(jobs, {
     Pair(_, { key, value }) {
       const variables = isAlias(value) ? value.resolve(document) : value;
-      if (String(key) === 'env' && !jobs.items.some((job) => job.key === key) && isMap(variables)) {
+      const isEnv = String(key) === 'env' && !jobs.items.some((job) => job.key === key);
+      if (isEnv && isMap(variables)) {
         for (const pair of variables.items) asTyped(pair.value);
       }
     },
@@ -49,12 +52,10 @@ export function findJobProblems(
   if (jobs !== undefined && !isRecord(jobs)) {
     add(['jobs'], 'jobs must be a mapping from names to jobs; remove it if there is none');
   }
-  const names = [
-    ...SERVERS,
-    ...list(services).flatMap((entry) => (isRecord(entry) ? String(entry.name) : [])),
-  ];
+  const defined = list(services).filter(isRecord);
+  const names = [...SERVERS, ...defined.map(({ name }) => String(name))];
 
-  for (const [name, job] of Object.entries(isRecord(jobs) ? jobs : {})) {
+  for (const [name, job] of entries(jobs)) {
     const path = ['jobs', name];
     if (name === '') add(path, 'a job needs a name');
     if (!isRecord(job)) {
@@ -78,9 +79,9 @@ export function findJobProblems(
 
 function findStepProblems(step: unknown, path: string[], add: Add): void {
   const subject = `a step of job ${path[1]}`;
-  const { run, skip, directory, env, uses } = isRecord(step)
-    ? step
-    : ({ run: step } as Record<string, unknown>);
+  const fields: Readonly<Record<string, unknown>> = isRecord(step) ? step : { run: step };
+  const { run, skip, directory, env, uses } = fields;
+
   const isScript = typeof run === 'string' && run.trim() !== '' && !run.includes('\0');
   if (uses !== undefined) {
     add([...path, 'uses'], `${subject} cannot use an action: write its command after run:`);
@@ -112,7 +113,7 @@ function findVariableProblems(env: unknown, path: string[], add: Add): void {
   if (env !== undefined && !isRecord(env)) {
     add(path, 'env must be a mapping, such as env: { TZ: UTC }');
   }
-  for (const [name, value] of Object.entries(isRecord(env) ? env : {})) {
+  for (const [name, value] of entries(env)) {
     if (!/^[A-Z_]\w*$/i.test(name)) {
       add(
         [...path, name],
@@ -144,22 +145,27 @@ function findServiceProblems(
     const name = names[at];
     if (typeof name !== 'string') continue;
     if (names.indexOf(name) < at) add(place, `the job already has a service named ${name}`);
-    if (known.includes(name) || (isRecord(entry) && entry.server !== undefined)) continue;
+    if (known.includes(name)) continue;
 
-    const image = isRecord(entry) ? entry.image : name;
-    const server = SERVERS.find((each) => `${String(image)}:`.startsWith(`${each}:`));
+    if (isRecord(entry)) {
+      if (entry.server !== undefined) continue;
+      const server = serverOfImage(String(entry.image));
+      if (server !== undefined) add(place, `the service ${name} needs server: ${server}`);
+      continue;
+    }
+
+    const server = serverOfImage(name);
     if (server !== undefined) {
-      add(
-        place,
-        isRecord(entry)
-          ? `the service ${name} needs server: ${server}`
-          : `write { name: ${server}, image: '${name}' }`,
-      );
-    } else if (!isRecord(entry)) {
+      add(place, `write { name: ${server}, image: '${name}' }`);
+    } else {
       add(
         place,
         `unknown service "${name}"${hint(name, known)} (known: ${known.join(', ')}); define others under services:`,
       );
     }
   }
+}
+
+function serverOfImage(image: string): string | undefined {
+  return SERVERS.find((server) => `${image}:`.startsWith(`${server}:`));
 }

@@ -6,6 +6,7 @@
  */
 import type { Static, TSchema } from 'typebox';
 import type { Outcome } from '../../../platform/index.ts';
+import type { work } from '../contracts/index.ts';
 import type { Allowances } from '../plan/default-limits.ts';
 import { validatorLibrary, Type } from '../../../core/protocol/schemas/schema.ts';
 import { described } from '../../../core/protocol/schemas/described.ts';
@@ -92,6 +93,9 @@ interface FileLimits {
   readonly agents: Readonly<Record<string, Amounts | undefined>>;
 }
 
+/** Amounts as the user wrote them, by resource. */
+type GivenAmounts = Record<string, number | string>;
+
 const LIMIT = /^([A-Za-z][\w.-]*)\.([a-z]+)=(.*)$/;
 
 /** Rejects a `--limit` for an agent that the run does not have, because it would have no effect. */
@@ -111,8 +115,8 @@ export function checkLimitTargets(flags: Overrides, agents: readonly string[]): 
 
 /** Merges the limits of the flags and the file. A flag overrides the file for that one amount. */
 export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<Allowances> {
-  const limitsByTarget = new Map<string, Record<string, number | string>>();
-  const limitsFor = (target: string): Record<string, number | string> => {
+  const limitsByTarget = new Map<string, GivenAmounts>();
+  const limitsFor = (target: string): GivenAmounts => {
     const known = limitsByTarget.get(target) ?? {};
     limitsByTarget.set(target, known);
     return known;
@@ -123,62 +127,66 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
   for (const [name, limits] of Object.entries(file.agents)) Object.assign(limitsFor(name), limits);
 
   for (const text of flags.all('limit')) {
-    const [, target = '', resource = '', amountText = ''] = LIMIT.exec(text) ?? [];
-    const { properties } =
-      target === 'run' ? RunAmounts : target === 'each' ? EachAmounts : AgentAmounts;
-    if (!Object.hasOwn(properties, resource)) {
-      const names = Object.keys(properties);
-      const expected = `expected WHO.WHAT=N, where WHAT is one of ${names.join(', ')}`;
-      const suggestion =
-        (target === 'run' ? RUN_LIMIT_FLAGS[resource] : undefined) ?? '--limit each.memory=4G';
-      return usage(
-        `--limit ${text}: unknown limit${hint(resource, names)} (${expected})`,
-        suggestion,
-      );
-    }
-
-    const amount = /^\d+(\.\d+)?$/.test(amountText) ? Number(amountText) : amountText;
-    if (
-      !validatorLibrary().Check(
-        (properties as Readonly<Record<string, TSchema>>)[resource]!,
-        amount,
-      )
-    ) {
-      const example = `--limit ${target}.${resource}=${EXAMPLES[resource as keyof Amounts]}`;
-      return usage(
-        `--limit ${text}: "${amountText}" is not a valid value for ${resource}`,
-        example,
-      );
-    }
+    const limit = parseLimitFlag(text);
+    if (!limit.ok) return limit;
+    const { target, resource, amount } = limit.value;
     limitsFor(target)[resource] = amount;
   }
 
-  // `agents` and `minutes` apply only to named agents. They are added below, as `atOnce` and
-  // `wallTime`.
-  const allowance = (target: string): NonNullable<Allowances['each']> => {
-    const { agents: _agents, minutes: _minutes, cost, ...rest } = limitsFor(target);
-    const counts = Object.entries(rest).map(([resource, amount]) => [
-      resource,
-      parseAmount(amount),
-    ]);
-    return {
-      ...Object.fromEntries(counts),
-      ...(cost === undefined ? {} : { cost: parseAmount(cost, 1e6) }),
-    };
-  };
+  const agents: work.AgentAllowance[] = [];
+  for (const [name, given] of limitsByTarget) {
+    if (name === 'run' || name === 'each' || Object.keys(given).length === 0) continue;
+    const agent: work.AgentAllowance = { name, ...toAllowance(given) };
+    if (given.agents !== undefined) agent.atOnce = parseAmount(given.agents);
+    if (given.minutes !== undefined) agent.wallTime = parseAmount(given.minutes, 60_000);
+    agents.push(agent);
+  }
 
-  const agents = [...limitsByTarget.keys()]
-    .filter((name) => name !== 'run' && name !== 'each' && Object.keys(limitsFor(name)).length > 0)
-    .map((name) => {
-      const { agents: concurrency, minutes } = limitsFor(name);
-      return {
-        name,
-        ...allowance(name),
-        ...(concurrency === undefined ? {} : { atOnce: parseAmount(concurrency) }),
-        ...(minutes === undefined ? {} : { wallTime: parseAmount(minutes, 60_000) }),
-      };
-    });
-  return { ok: true, value: { all: allowance('run'), each: allowance('each'), agents } };
+  const all = toAllowance(limitsFor('run'));
+  const each = toAllowance(limitsFor('each'));
+  return { ok: true, value: { all, each, agents } };
+}
+
+/** Parses the value of one `--limit`, such as `each.memory=4G`. */
+function parseLimitFlag(
+  text: string,
+): Outcome<{ target: string; resource: string; amount: number | string }> {
+  const [, target = '', resource = '', amountText = ''] = LIMIT.exec(text) ?? [];
+  const schemas = resourceSchemas(target);
+  const schema = Object.hasOwn(schemas, resource) ? schemas[resource] : undefined;
+  if (schema === undefined) {
+    const names = Object.keys(schemas);
+    const expected = `expected WHO.WHAT=N, where WHAT is one of ${names.join(', ')}`;
+    const ownFlag = target === 'run' ? RUN_LIMIT_FLAGS[resource] : undefined;
+    return usage(
+      `--limit ${text}: unknown limit${hint(resource, names)} (${expected})`,
+      ownFlag ?? '--limit each.memory=4G',
+    );
+  }
+
+  const amount = /^\d+(\.\d+)?$/.test(amountText) ? Number(amountText) : amountText;
+  if (!validatorLibrary().Check(schema, amount)) {
+    const example = `--limit ${target}.${resource}=${EXAMPLES[resource as keyof Amounts]}`;
+    return usage(`--limit ${text}: "${amountText}" is not a valid value for ${resource}`, example);
+  }
+  return { ok: true, value: { target, resource, amount } };
+}
+
+function resourceSchemas(target: string): Readonly<Record<string, TSchema>> {
+  if (target === 'run') return RunAmounts.properties;
+  if (target === 'each') return EachAmounts.properties;
+  return AgentAmounts.properties;
+}
+
+/** Leaves out `agents` and `minutes`, which apply only to named agents. */
+function toAllowance(given: GivenAmounts): work.Allowance {
+  const { agents: _agents, minutes: _minutes, cost, ...counts } = given;
+  const allowance: Record<string, number> = {};
+  for (const [resource, amount] of Object.entries(counts)) {
+    allowance[resource] = parseAmount(amount);
+  }
+  if (cost !== undefined) allowance.cost = parseAmount(cost, 1e6);
+  return allowance;
 }
 
 /**
@@ -187,6 +195,6 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
  */
 export function parseAmount(amount: number | string, unit = 1): number {
   const text = String(amount);
-  const scale = { k: 1e3, M: 1e6, G: 1e9 }[text.at(-1)!] ?? 1;
+  const scale = { k: 1e3, M: 1e6, G: 1e9 }[text.slice(-1)] ?? 1;
   return Math.round(Number.parseFloat(text) * scale * unit);
 }

@@ -74,50 +74,20 @@ const LIMIT = {
  * gets its default when the run is prepared.
  */
 export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Outcome<Settings> {
-  const read = (limit: Limit, fromFile: number | undefined): Outcome<Sourced<number | null>> => {
-    const variable = `SKEIN_${limit.flag.replaceAll('-', '_').toUpperCase()}`;
-    const sources: [string, string | null | undefined, Origin][] = [
-      [`--${limit.flag}`, flags.text(limit.flag), 'flag'],
-      [variable, env[variable] === '' ? undefined : env[variable], 'environment'],
-    ];
-    for (const [where, text, from] of sources) {
-      if (text === null || text === undefined) continue;
-      if (limit === LIMIT.wallTimeMs && text === 'none') {
-        return { ok: true, value: { value: NO_TIME_LIMIT_MS, from } };
-      }
-      const number = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
-      const wanted = `${limit.whole ? 'a whole number' : 'a number'} from ${limit.min} to ${limit.max}`;
-      if (
-        !(number >= limit.min && number <= limit.max) ||
-        (limit.whole && !Number.isInteger(number))
-      ) {
-        return usage(
-          `${where} is "${text}", which is not ${wanted}`,
-          `for example ${where}${from === 'flag' ? ' ' : '='}${example(limit)}`,
-        );
-      }
-      return { ok: true, value: { value: Math.round(number * limit.scale), from } };
-    }
-
-    if (fromFile !== undefined) {
-      return { ok: true, value: { value: Math.round(fromFile * limit.scale), from: 'skein.yaml' } };
-    }
-    return { ok: true, value: { value: null, from: 'default' } };
-  };
-
   const limits = file.limits ?? {};
-  const agentsMax = read(LIMIT.agentsMax, limits.agents);
+  const agentsMax = readLimit(flags, env, LIMIT.agentsMax, limits.agents);
   if (!agentsMax.ok) return agentsMax;
-  const attemptsMax = read(LIMIT.attemptsMax, limits.attempts);
+  const attemptsMax = readLimit(flags, env, LIMIT.attemptsMax, limits.attempts);
   if (!attemptsMax.ok) return attemptsMax;
-  const wallTimeMs = read(LIMIT.wallTimeMs, limits.minutes);
+  const wallTimeMs = readLimit(flags, env, LIMIT.wallTimeMs, limits.minutes);
   if (!wallTimeMs.ok) return wallTimeMs;
-  const costMax = read(LIMIT.costMax, limits.cost);
+  const costMax = readLimit(flags, env, LIMIT.costMax, limits.cost);
   if (!costMax.ok) return costMax;
-  const costDayMax = read(LIMIT.costDayMax, limits['cost-day']);
+  const costDayMax = readLimit(flags, env, LIMIT.costDayMax, limits['cost-day']);
   if (!costDayMax.ok) return costDayMax;
   // Nobody confirms the runs that an MCP or A2A client starts, so their total is never unlimited.
   const usesDailyDefault = costDayMax.value.value === null && env.SKEIN_FOR_CLIENT === '1';
+  const dailyDefault = { value: UNATTENDED_DAILY_USD * 1e6, from: 'default' } as const;
 
   const agentLimits = Object.fromEntries(
     Object.entries(file.agents ?? {}).map(([name, agent]) => [name, agent.limits]),
@@ -141,14 +111,54 @@ export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Ou
       attemptsMax: attemptsMax.value,
       wallTimeMs: wallTimeMs.value,
       costMax: costMax.value,
-      costDayMax: usesDailyDefault
-        ? { value: UNATTENDED_DAILY_USD * 1e6, from: 'default' }
-        : costDayMax.value,
+      costDayMax: usesDailyDefault ? dailyDefault : costDayMax.value,
       allowances: allowances.value,
       failOnOpen: failOn === 'open',
-      ...(failOn === '' ? {} : { failOn }),
+      failOn: failOn || undefined,
     },
   };
+}
+
+function readLimit(
+  flags: Overrides,
+  env: Env,
+  limit: Limit,
+  fromFile: number | undefined,
+): Outcome<Sourced<number | null>> {
+  const flagText = flags.text(limit.flag);
+  if (flagText !== null) return parseLimit(limit, flagText, `--${limit.flag}`, 'flag');
+
+  const variable = `SKEIN_${limit.flag.replaceAll('-', '_').toUpperCase()}`;
+  const variableText = env[variable];
+  if (variableText) return parseLimit(limit, variableText, variable, 'environment');
+
+  if (fromFile === undefined) return { ok: true, value: { value: null, from: 'default' } };
+  return { ok: true, value: { value: Math.round(fromFile * limit.scale), from: 'skein.yaml' } };
+}
+
+/** `where` is the flag or variable that has the `text`. */
+function parseLimit(
+  limit: Limit,
+  text: string,
+  where: string,
+  from: Origin,
+): Outcome<Sourced<number>> {
+  if (limit === LIMIT.wallTimeMs && text === 'none') {
+    return { ok: true, value: { value: NO_TIME_LIMIT_MS, from } };
+  }
+
+  const number = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
+  const isInRange = number >= limit.min && number <= limit.max;
+  if (isInRange && (!limit.whole || Number.isInteger(number))) {
+    return { ok: true, value: { value: Math.round(number * limit.scale), from } };
+  }
+
+  const kind = limit.whole ? 'a whole number' : 'a number';
+  const separator = from === 'flag' ? ' ' : '=';
+  return usage(
+    `${where} is "${text}", which is not ${kind} from ${limit.min} to ${limit.max}`,
+    `for example ${where}${separator}${example(limit)}`,
+  );
 }
 
 /**
@@ -163,7 +173,8 @@ export function dailyBudgetOptions({
 }
 
 function example(limit: Limit): string {
-  return limit.flag.startsWith('max-cost') ? '2.50' : limit.flag === 'max-minutes' ? '10' : '4';
+  if (limit.flag.startsWith('max-cost')) return '2.50';
+  return limit.flag === 'max-minutes' ? '10' : '4';
 }
 
 /**
@@ -179,27 +190,20 @@ export function buildRunRequest(
   packs: readonly GoalPack[] = [],
 ): Outcome<RunRequest> {
   const defined = new Map(Object.entries(file.agents ?? {}));
-  const selectedAgents =
-    flags.all('agent').length > 0
-      ? flags.all('agent')
-      : env.SKEIN_AGENT === undefined
-        ? []
-        : [env.SKEIN_AGENT];
+  let selectedAgents = flags.all('agent');
+  if (selectedAgents.length === 0 && env.SKEIN_AGENT !== undefined) {
+    selectedAgents = [env.SKEIN_AGENT];
+  }
+  const regularSpecs = selectedAgents.filter((spec) => spec !== '');
 
   const agents: AgentChoice[] = [];
   const price = tokenPrice(flags.text('model-price'));
   if (!price.ok) return price;
-  const toAgentChoice = (spec: string, others: readonly AgentChoice[] = agents): AgentChoice => ({
-    ...agentChoice(
-      uniqueAgentName(deriveAgentName(spec), others),
-      spec,
-      defined.get(spec),
-      env,
-      price.value,
-    ),
-    ...(file.prices === undefined ? {} : { prices: file.prices }),
-  });
-  for (const spec of selectedAgents.filter((text) => text !== '')) agents.push(toAgentChoice(spec));
+  const toAgentChoice = (spec: string, others: readonly AgentChoice[] = agents): AgentChoice => {
+    const name = uniqueAgentName(deriveAgentName(spec), others);
+    return { ...agentChoice(name, spec, defined.get(spec), env, price.value), prices: file.prices };
+  };
+  for (const spec of regularSpecs) agents.push(toAgentChoice(spec));
 
   const reviewer = flags.text('reviewer');
   // The senior is an agent that gets one final attempt at a task after the regular agents have
@@ -222,14 +226,13 @@ export function buildRunRequest(
 
   // A senior or reproducing agent that is also a regular agent reuses that agent's entry.
   const regularAgent = (spec: string): AgentChoice | undefined =>
-    agents[selectedAgents.filter((text) => text !== '').indexOf(spec)];
+    agents[regularSpecs.indexOf(spec)];
   const seniorAgent = senior === null ? null : (regularAgent(senior) ?? toAgentChoice(senior));
 
   const evidence = parseEvidenceOptions(flags, file, (spec) => {
     if (seniorAgent === null) return regularAgent(spec) ?? toAgentChoice(spec);
-    return spec === senior
-      ? seniorAgent
-      : (regularAgent(spec) ?? toAgentChoice(spec, [...agents, seniorAgent]));
+    if (spec === senior) return seniorAgent;
+    return regularAgent(spec) ?? toAgentChoice(spec, [...agents, seniorAgent]);
   });
   if (!evidence.ok) return evidence;
   const allow = parseAllowedKinds(flags, file);
@@ -252,6 +255,10 @@ export function buildRunRequest(
     );
   }
 
+  const jobs = flags.all('check').length > 0 ? undefined : file.jobs;
+  const hasDailyBudget = settings.costDayMax.value !== null;
+  const dailyBudget = hasDailyBudget ? dailyBudgetOptions(settings) : { costDayMax: null };
+  const hasDefaultReviewer = file.reviewer === true && !flags.on('no-reviewer');
   return {
     ok: true,
     value: {
@@ -259,18 +266,17 @@ export function buildRunRequest(
       tasksFile: flags.words[0] ?? null,
       messages: flags.all('message'),
       ...reading.value,
+      // Absent rather than undefined, because callers spread the request over the file's directory.
       ...(directory === null ? {} : { directory }),
-      ...(flags.on('rerun') ? { rerun: true } : {}),
-      ...(file.forge === undefined ? {} : { forge: file.forge }),
+      rerun: flags.on('rerun') || undefined,
+      forge: file.forge,
       agents,
       // The agents that are defined but not selected. They only improve error messages.
       agentsDefined: [...defined.keys()].filter(
         (name) => !selectedAgents.includes(name) && name !== senior,
       ),
       checks: configuredChecks(flags.all('check'), file),
-      ...(file.jobs === undefined || flags.all('check').length > 0
-        ? {}
-        : { jobs: configuredJobs(file.jobs) }),
+      jobs: jobs && configuredJobs(jobs),
       setup: file.setup ?? null,
       scopes: file.scopes ?? [],
       agentsMax: settings.agentsMax.value,
@@ -278,24 +284,22 @@ export function buildRunRequest(
       attemptsMax: settings.attemptsMax.value,
       wallTimeMs: settings.wallTimeMs.value,
       costMax: settings.costMax.value,
-      ...(settings.costDayMax.value === null ? { costDayMax: null } : dailyBudgetOptions(settings)),
-      ...(settings.failOn === undefined ? {} : { failOn: settings.failOn }),
+      ...dailyBudget,
+      failOn: settings.failOn,
       allowances: settings.allowances,
       machines: flags.all('on'),
       passEnv: [...new Set(passEnv)],
-      ...(allow.value.length === 0 ? {} : { allow: allow.value }),
-      ...(reviewer === null ? {} : { reviewer: toAgentChoice(reviewer) }),
-      ...(file.reviewer === true && !flags.on('no-reviewer') && { defaultReviewer: true }),
-      ...(routing === undefined ? {} : { routing }),
-      ...(seniorAgent === null ? {} : { senior: seniorAgent }),
+      allow: allow.value.length === 0 ? undefined : allow.value,
+      reviewer: reviewer === null ? undefined : toAgentChoice(reviewer),
+      defaultReviewer: hasDefaultReviewer || undefined,
+      routing,
+      senior: seniorAgent ?? undefined,
       ...evidence.value,
-      ...sandboxAccess(flags, file),
+      access: sandboxAccess(flags, file),
       ...screening.value,
-      ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),
-      ...(file.questions === undefined ? {} : { questions: file.questions }),
-      ...(file.waitForUsageLimit === undefined
-        ? {}
-        : { waitForUsageLimit: file.waitForUsageLimit }),
+      commitMessage: file['commit-message'],
+      questions: file.questions,
+      waitForUsageLimit: file.waitForUsageLimit,
       sandbox: !flags.on('no-sandbox') && file.sandbox?.enabled !== false,
       hasFileSettings: true,
       goals: flags.all('goal'),
@@ -316,6 +320,7 @@ export function parseReadingOptions(
   if (invalid !== undefined) {
     return usage(`--read-as: "${invalid}" is not a reading`, `use one of ${READINGS.join(', ')}`);
   }
+
   const value: {
     readAs?: TaskReading[];
     columns?: Record<string, string>;
@@ -327,14 +332,14 @@ export function parseReadingOptions(
     ['read-status', 'statuses', 'Signoff=done'],
   ] as const) {
     for (const pair of flags.all(flag)) {
-      const [, name, meaning] = /^(.+)=\s*([^=\s][^=]*)$/s.exec(pair.trim()) ?? [];
+      const [, name, meaning = ''] = /^(.+)=\s*([^=\s][^=]*)$/s.exec(pair.trim()) ?? [];
       if (name === undefined) {
         return usage(
           `--${flag}: "${pair}" is not NAME=MEANING`,
           `write, for example, --${flag} ${sample}`,
         );
       }
-      value[key] = { ...value[key], [name.trim()]: meaning!.toLowerCase() };
+      value[key] = { ...value[key], [name.trim()]: meaning.toLowerCase() };
     }
   }
   return { ok: true, value };
@@ -362,18 +367,15 @@ function parseAllowedKinds(flags: Overrides, file: SkeinFile): Outcome<readonly 
 function sandboxAccess(
   flags: Overrides,
   { sandbox = {}, services: own }: SkeinFile,
-): Pick<RunRequest, 'access'> {
+): RunRequest['access'] {
   const read = [...new Set([...flags.all('sandbox-read'), ...(sandbox.read ?? [])])];
   const files = [...new Set([...flags.all('sandbox-file'), ...(sandbox.files ?? [])])];
   const services = [
     ...new Set([...flags.all('sandbox-service'), ...(sandbox.services ?? []).map(String)]),
   ];
-  if (own !== undefined) {
-    return { access: { read, files, services, privateServices: own.map(configuredService) } };
-  }
-  return read.length + files.length + services.length === 0
-    ? {}
-    : { access: { read, files, services } };
+  const access = { read, files, services };
+  if (own !== undefined) return { ...access, privateServices: own.map(configuredService) };
+  return read.length + files.length + services.length === 0 ? undefined : access;
 }
 
 export function configuredChecks(flags: readonly string[], file: SkeinFile): CheckChoice[] | null {
@@ -388,9 +390,9 @@ export function configuredChecks(flags: readonly string[], file: SkeinFile): Che
       directory: check.directory ?? '',
       kind: check.kind ?? null,
       timeoutMs: check.minutes === undefined ? null : Math.round(check.minutes * 60_000),
-      ...(check.junit === undefined ? {} : { junit: check.junit }),
-      ...(check.sarif === undefined ? {} : { sarif: check.sarif }),
-      ...(check['sarif-level'] === undefined ? {} : { sarifLevel: check['sarif-level'] }),
+      junit: check.junit,
+      sarif: check.sarif,
+      sarifLevel: check['sarif-level'],
       source: 'skein.yaml checks',
     };
   });
@@ -412,24 +414,23 @@ function agentChoice(
   spec: string,
   entry: AgentEntry | undefined,
   env: Env,
-  flagPrice: Parameters<typeof modelSettings>[2],
+  flagPrice: TokenPrice | null,
 ): AgentChoice {
+  const price = entry?.price;
+  const isPreset = entry !== undefined && 'preset' in entry;
   return {
     name,
     spec: entry === undefined ? spec : agentSpecText(entry),
     args: entry !== undefined && 'args' in entry ? (entry.args ?? []) : [],
     passEnv: entry?.['pass-env'] ?? [],
     timeoutMs: entry?.minutes === undefined ? null : Math.round(entry.minutes * 60_000),
-    attemptPrice: typeof entry?.price === 'number' ? usdToMicros(entry.price) : null,
-    ...(typeof entry?.price === 'object' &&
-      'preset' in entry && { tokenPrice: priceInMicros(entry.price) }),
+    attemptPrice: typeof price === 'number' ? usdToMicros(price) : null,
+    tokenPrice: isPreset && typeof price === 'object' ? priceInMicros(price) : undefined,
     model: modelSettings(entry, env, flagPrice),
     scopes: entry?.scopes ?? [],
-    ...(entry !== undefined && 'state' in entry && entry.state !== undefined
-      ? { state: entry.state }
-      : {}),
-    ...(entry?.capabilities === undefined ? {} : { capabilities: entry.capabilities }),
-    ...(entry?.description === undefined ? {} : { description: entry.description }),
+    state: entry !== undefined && 'state' in entry ? entry.state : undefined,
+    capabilities: entry?.capabilities,
+    description: entry?.description,
   };
 }
 
@@ -452,15 +453,14 @@ function modelSettings(
   const { price } = own;
   const declared = typeof price === 'object' ? priceInMicros(price) : null;
   return {
-    baseUrl:
-      own.baseUrl ?? (env.SKEIN_MODEL_BASE_URL === '' ? null : (env.SKEIN_MODEL_BASE_URL ?? null)),
+    baseUrl: own.baseUrl ?? (env.SKEIN_MODEL_BASE_URL || null),
     apiKeyEnv: own.apiKeyEnv ?? null,
     price: flagPrice ?? declared,
     steps: own.steps ?? null,
     tokens: own.tokens ?? null,
-    ...(own.context === undefined ? {} : { context: own.context }),
-    ...(own.shell === undefined ? {} : { shell: own.shell }),
-    ...(own.request === undefined ? {} : { request: own.request }),
+    context: own.context,
+    shell: own.shell,
+    request: own.request,
   };
 }
 
@@ -473,12 +473,10 @@ function priceInMicros({
   cacheWrite,
 }: Pick<TokenPrice, 'input' | 'output'> &
   Partial<Record<'cacheRead' | 'cacheWrite', number | undefined>>): TokenPrice {
-  return {
-    input: usdToMicros(input),
-    output: usdToMicros(output),
-    ...(cacheRead === undefined ? {} : { cacheRead: usdToMicros(cacheRead) }),
-    ...(cacheWrite === undefined ? {} : { cacheWrite: usdToMicros(cacheWrite) }),
-  };
+  let price: TokenPrice = { input: usdToMicros(input), output: usdToMicros(output) };
+  if (cacheRead !== undefined) price = { ...price, cacheRead: usdToMicros(cacheRead) };
+  if (cacheWrite !== undefined) price = { ...price, cacheWrite: usdToMicros(cacheWrite) };
+  return price;
 }
 
 function tokenPrice(text: string | null): Outcome<TokenPrice | null> {
@@ -508,16 +506,8 @@ function uniqueAgentName(name: string, agents: readonly AgentChoice[]): string {
 function deriveAgentName(spec: string): string {
   if (spec.startsWith('recorded:')) return 'recorded';
   if (spec.startsWith('model:')) return deriveAgentName(`sh:${spec.slice('model:'.length)}`);
-  const program =
-    spec
-      .replace(/^(?:sh|acp):/, '')
-      .trim()
-      .split(/\s+/)[0] ?? 'agent';
-  return (
-    program
-      .split('/')
-      .at(-1)!
-      .replaceAll(/[^\w.-]/g, '')
-      .slice(0, 40) || 'agent'
-  );
+  const command = spec.replace(/^(?:sh|acp):/, '').trim();
+  const [program = ''] = command.split(/\s+/);
+  const fileName = program.slice(program.lastIndexOf('/') + 1);
+  return fileName.replaceAll(/[^\w.-]/g, '').slice(0, 40) || 'agent';
 }

@@ -51,11 +51,8 @@ export function baselineActivity(
     const narrow = (spec: work.CheckSpec, verdict: Verdict) =>
       narrowToFailures(spec, verdict, payload, io);
     const first = await runs.pass('first', specs, cached);
-    const {
-      verdicts: found,
-      unstable,
-      notes,
-    } = await repeatFailures({ runs, specs, hasTimeFor, narrow }, first);
+    const measurement = await repeatFailures({ runs, specs, hasTimeFor, narrow }, first);
+    const { verdicts: found, unstable, notes } = measurement;
 
     // A `problem` means that the user's installed packages stood in for the tree's own.
     const isCacheable = (verdict: Verdict): boolean =>
@@ -85,13 +82,8 @@ export async function checksInTree(
   io: ActivityIo,
 ): Promise<readonly work.CheckSpec[]> {
   if (!base.checks.some(isDetected)) return base.checks;
-  return redetectChecks(
-    base.checks,
-    await readTree(io, base.repository, base.tree),
-    base.repository,
-    checks,
-    io,
-  );
+  const tree = await readTree(io, base.repository, base.tree);
+  return redetectChecks(base.checks, tree, base.repository, checks, io);
 }
 
 /** Builds the result of a baseline, with a diagnosis of each check that does not pass. */
@@ -112,17 +104,19 @@ export async function describeBaseline(
     // An optional check that does not work here is ignored ("set aside") with a note. Any other
     // check is diagnosed, and may be reported as unusable.
     const note = await setAsideNote(verdict, verdicts, diagnosis);
+    if (note !== null) {
+      setAsideNotes.push(note);
+      continue;
+    }
     const problem =
-      note === null
-        ? (incompleteJob(verdict, verdicts) ??
-          (await diagnosis.diagnose(verdict, verdict.spec)) ??
-          (await diagnosis.diagnoseUntested(verdict, verdicts)))
-        : null;
+      incompleteJob(verdict, verdicts) ??
+      (await diagnosis.diagnose(verdict, verdict.spec)) ??
+      (await diagnosis.diagnoseUntested(verdict, verdicts));
     if (problem !== null) {
       unusable.push(await diagnosis.withOutput(problem, verdict, unusable.length));
     }
-    if (note !== null) setAsideNotes.push(note);
   }
+
   return {
     verdicts: await Promise.all(verdicts.map((verdict) => diagnosis.summarize(verdict))),
     blob: await io.blobs.put(
@@ -177,9 +171,9 @@ async function repeatFailures(
   const canRepeat = (checks: readonly work.CheckSpec[]): boolean =>
     hasTimeFor(withBuilds(specs, checks).reduce((sum, spec) => sum + latest(spec).durationMs, 0));
   const repeat = async (label: string, checks: readonly work.CheckSpec[]): Promise<Verdict[]> => {
-    const pass =
-      checks.length === 0 ? [] : (await runs.pass(label, withBuilds(specs, checks))).verdicts;
-    return pass.filter(({ check }) => checks.some(({ name }) => name === check));
+    if (checks.length === 0) return [];
+    const pass = await runs.pass(label, withBuilds(specs, checks));
+    return pass.verdicts.filter(({ check }) => checks.some(({ name }) => name === check));
   };
   const result = (unstable: readonly string[], ...notes: string[]): Measurement => ({
     verdicts: [...verdicts.values()],
@@ -199,12 +193,13 @@ async function repeatFailures(
   }
 
   const narrowed = await Promise.all(doubtful.map((spec) => narrow(spec, latest(spec))));
-  const recurring = (
-    await repeat(
-      'narrowed',
-      narrowed.flatMap((spec) => spec ?? []),
-    )
-  ).filter((again) => failsAgain(verdicts.get(again.check)!, again));
+  const narrowedVerdicts = await repeat(
+    'narrowed',
+    narrowed.filter((spec) => spec !== null),
+  );
+  const recurring = narrowedVerdicts.filter((again) =>
+    failsAgain(verdicts.get(again.check)!, again),
+  );
   for (const { check, output } of recurring) {
     const earlier = verdicts.get(check)!;
     verdicts.set(check, {
@@ -226,17 +221,16 @@ async function repeatFailures(
 
   const changed = open.filter((_, index) => hasChanged(index));
   if (changed.length === 0) return result([]);
+
   // Without time for a third run, the first stands in for it.
-  const third = canRepeat(changed)
-    ? await repeat('third', changed)
-    : earlier.filter((_, index) => hasChanged(index));
+  let third = earlier.filter((_, index) => hasChanged(index));
+  if (canRepeat(changed)) third = await repeat('third', changed);
   const unstable = verdictDifferences(changed.map(latest), third);
   for (const verdict of third) {
     verdicts.set(verdict.check, mergeVerdicts(verdicts.get(verdict.check)!, verdict));
   }
-  return unstable.length === 0
-    ? result([])
-    : result(unstable, `two runs of the same tree disagreed (${formatNames(unstable)})`);
+  if (unstable.length === 0) return result([]);
+  return result(unstable, `two runs of the same tree disagreed (${formatNames(unstable)})`);
 }
 
 /**
@@ -248,16 +242,17 @@ function withBuilds(
   wanted: readonly work.CheckSpec[],
 ): work.CheckSpec[] {
   const last = specs.findIndex(({ name }) => name === wanted.at(-1)!.name);
-  const mayBeNeeded = ({ step, kind, command }: work.CheckSpec): boolean =>
-    step === undefined
-      ? mayBuild(command)
-      : wanted.some((other) => other.step?.job === step.job) &&
-        (kind === 'build' || mayBuild(command));
-  return specs.flatMap(
-    (spec, index) =>
-      wanted.find(({ name }) => name === spec.name) ??
-      (index < last && mayBeNeeded(spec) ? spec : []),
-  );
+  const mayBeNeeded = ({ step, kind, command }: work.CheckSpec): boolean => {
+    if (step === undefined) return mayBuild(command);
+    const isInWantedJob = wanted.some((other) => other.step?.job === step.job);
+    return isInWantedJob && (kind === 'build' || mayBuild(command));
+  };
+
+  return specs.flatMap((spec, index) => {
+    const version = wanted.find(({ name }) => name === spec.name);
+    if (version !== undefined) return [version];
+    return index < last && mayBeNeeded(spec) ? [spec] : [];
+  });
 }
 
 /**
@@ -268,14 +263,9 @@ function hasBlockedJob(specs: readonly work.CheckSpec[], found: readonly Verdict
   const verdicts = found.map((verdict, index) => ({ ...verdict, spec: specs[index]! }));
   return verdicts.some((verdict) => {
     const { spec, status, cause } = verdict;
-    if (
-      spec.step === undefined ||
-      spec.optional === true ||
-      status === 'timed-out' ||
-      cause.includes('killed')
-    ) {
-      return false;
-    }
+    const isRequiredStep = spec.step !== undefined && spec.optional !== true;
+    const wasStopped = status === 'timed-out' || cause.includes('killed');
+    if (!isRequiredStep || wasStopped) return false;
     return (incompleteJob(verdict, verdicts) ?? withoutResult(verdict, spec)) !== null;
   });
 }
@@ -314,6 +304,7 @@ function failureLines(
   at: number,
 ): { check: string; lines: string[] }[] {
   if (verdict.status !== 'red' && verdict.status !== 'timed-out') return [];
+
   const failing = testsInState(verdict, 'fail');
   // If the tests could not even be loaded, the last lines explain why.
   const isCrash =
@@ -322,6 +313,7 @@ function failureLines(
   const details = isCrash ? [] : [...failing, ...verdict.findings];
   const lines =
     details.length > 0 ? details : verdict.tail.trimEnd().split('\n').slice(-FAILURE_LINES);
+
   const shown = lines
     .slice(0, at < DETAILED_CHECKS_MAX ? FAILURE_LINES : 1)
     .map((line) => line.slice(0, FAILURE_LINE_MAX));
@@ -336,28 +328,35 @@ function failureLines(
 export function mergeVerdicts(a: work.CheckVerdict, b: work.CheckVerdict): work.CheckVerdict {
   const better = statusRank(b.status) > statusRank(a.status) ? b : a;
   const other = better === a ? b : a;
-  const tests =
-    better.tests === null || other.tests === null
-      ? null
-      : Object.fromEntries(
-          Object.entries(better.tests)
-            .filter(([name]) => other.tests![name] !== undefined)
-            .map(
-              ([name, state]) =>
-                [name, state === 'pass' || other.tests![name] === 'pass' ? 'pass' : state] as const,
-            ),
-        );
-  const findings = [...better.findings];
-  const unmatchedFindings = new Map<string, number>();
-  for (const finding of findings) {
-    unmatchedFindings.set(finding, (unmatchedFindings.get(finding) ?? 0) + 1);
-  }
-  for (const finding of other.findings) {
-    const unmatchedCount = unmatchedFindings.get(finding) ?? 0;
-    if (unmatchedCount > 0) unmatchedFindings.set(finding, unmatchedCount - 1);
+  return {
+    ...better,
+    tests: mergeTests(better.tests, other.tests),
+    findings: mergeFindings(better.findings, other.findings),
+  };
+}
+
+type Tests = work.CheckVerdict['tests'];
+
+function mergeTests(better: Tests, other: Tests): Tests {
+  if (better === null || other === null) return null;
+  const shared = Object.entries(better).filter(([name]) => other[name] !== undefined);
+  return Object.fromEntries(
+    shared.map(([name, state]) => [name, other[name] === 'pass' ? 'pass' : state]),
+  );
+}
+
+/** A finding occurs as often as in the list that has it most often. */
+function mergeFindings(a: readonly string[], b: readonly string[]): string[] {
+  const unmatched = new Map<string, number>();
+  for (const finding of a) unmatched.set(finding, (unmatched.get(finding) ?? 0) + 1);
+
+  const findings = [...a];
+  for (const finding of b) {
+    const count = unmatched.get(finding) ?? 0;
+    if (count > 0) unmatched.set(finding, count - 1);
     else findings.push(finding);
   }
-  return { ...better, tests, findings: findings.toSorted() };
+  return findings.toSorted();
 }
 
 function statusRank(status: work.CheckVerdict['status']): number {
@@ -365,7 +364,6 @@ function statusRank(status: work.CheckVerdict['status']): number {
 }
 
 function formatNames(names: readonly string[]): string {
-  return names.length <= 5
-    ? names.join(', ')
-    : `${names.slice(0, 5).join(', ')} and ${names.length - 5} more`;
+  if (names.length <= 5) return names.join(', ');
+  return `${names.slice(0, 5).join(', ')} and ${names.length - 5} more`;
 }

@@ -34,7 +34,10 @@ export interface RetryRules {
 /** Without `before`, failures are what the caller is looking for. */
 type StartRequest = Request & Pick<RetryRules, 'before'>;
 
-type Selector = (verdict: Verdict, spec: work.CheckSpec, runs: readonly Verdict[]) => boolean;
+type Selector = (verdict: Verdict, spec: work.CheckSpec, runs: Readonly<Runs>) => boolean;
+
+/** The verdicts of one check, oldest first. */
+type Runs = [Verdict, ...Verdict[]];
 
 export interface RetryRequest extends Request, RetryRules {}
 
@@ -76,7 +79,7 @@ export class CheckRuns {
   readonly #io: ActivityIo;
   #first: Measured;
   /** The verdicts of each check so far, by its name. */
-  readonly #runs = new Map<string, Verdict[]>();
+  readonly #runs = new Map<string, Runs>();
   /** The checks that have been repeated whole. */
   readonly #repeated = new Set<string>();
 
@@ -108,13 +111,8 @@ export class CheckRuns {
     // too were repeated alone.
     const serial =
       request.serial || request.before !== undefined || !areChecksIsolated(target.sandbox);
-    const runs = new CheckRuns(
-      checks,
-      target,
-      serial,
-      io,
-      await checks.measure(target, request, io),
-    );
+    const first = await checks.measure(target, request, io);
+    const runs = new CheckRuns(checks, target, serial, io, first);
     await runs.#renewDoubtfulFailures(request);
     for (const { verdict } of runs.#first.results) runs.#runs.set(verdict.check, [verdict]);
 
@@ -132,7 +130,7 @@ export class CheckRuns {
   get measured(): Measured {
     const results = this.#first.results.map((result) => ({
       ...result,
-      verdict: combineRuns(this.#runs.get(result.spec.name)!),
+      verdict: combineRuns(this.#runsOf(result.spec.name)),
     }));
     return { ...this.#first, results };
   }
@@ -141,11 +139,11 @@ export class CheckRuns {
   async settle({ blames, before, findOldFlakes, ...rules }: RetryRules): Promise<Measured> {
     const unstable = [...rules.unstable];
     const baseline = ({ check }: Verdict): Verdict | undefined => before?.(check);
-    const persistentIn = (runs: readonly Verdict[]): string[] =>
-      neverPassed(runs, baseline(runs[0]!), unstable);
+    const persistentIn = (runs: Readonly<Runs>): string[] =>
+      neverPassed(runs, baseline(runs[0]), unstable);
     // Some tests skip themselves under coverage.
     const hasOnlyCoverage = ({ check }: Verdict): boolean =>
-      isInstrumented(this.#runs.get(check)![0]!) && !this.#repeated.has(check);
+      isInstrumented(this.#runsOf(check)[0]) && !this.#repeated.has(check);
     await this.#repeatWhole(
       this.#select((verdict) => hasOnlyCoverage(verdict) && skipsMore(verdict, baseline(verdict))),
     );
@@ -153,14 +151,10 @@ export class CheckRuns {
     // Rerun a check in two cases:
     // - Its failure does not count against the change, but an unstable test has not passed yet.
     // - Its failure counts, may be flaky, and has retries left.
-    const needsRerun = (
-      verdict: Verdict,
-      spec: work.CheckSpec,
-      runs: readonly Verdict[],
-    ): boolean =>
-      blames(verdict)
-        ? runs.length <= RETRIES_MAX && verdict.confirmed !== true && mayBeFlaky(spec, verdict)
-        : runs.length < UNSTABLE_RUNS_MAX && persistentIn(runs).length > 0;
+    const needsRerun: Selector = (verdict, spec, runs) => {
+      if (!blames(verdict)) return runs.length < UNSTABLE_RUNS_MAX && persistentIn(runs).length > 0;
+      return runs.length <= RETRIES_MAX && verdict.confirmed !== true && mayBeFlaky(spec, verdict);
+    };
     await this.#repeatWhile(needsRerun);
 
     for (const { spec, verdict } of this.measured.results) {
@@ -174,11 +168,10 @@ export class CheckRuns {
     if (unstable.length > rules.unstable.length) await this.#repeatWhile(needsRerun);
 
     const results = this.measured.results.map((result) => {
-      const runs = this.#runs.get(result.spec.name)!;
+      const runs = this.#runsOf(result.spec.name);
       const persistent = runs.length < UNSTABLE_RUNS_MAX ? [] : persistentIn(runs);
-      return persistent.length === 0
-        ? result
-        : { ...result, verdict: { ...result.verdict, persistent } };
+      if (persistent.length === 0) return result;
+      return { ...result, verdict: { ...result.verdict, persistent } };
     });
     const stable = results.filter(
       ({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, unstable),
@@ -192,6 +185,11 @@ export class CheckRuns {
     return { ...this.#first, results };
   }
 
+  /** `start` has recorded a verdict for every check. */
+  #runsOf(check: string): Runs {
+    return this.#runs.get(check)!;
+  }
+
   async #repeatWhile(isSelected: Selector): Promise<void> {
     for (;;) {
       const specs = this.#select(isSelected);
@@ -200,9 +198,9 @@ export class CheckRuns {
   }
 
   #select(isSelected: Selector): work.CheckSpec[] {
-    return this.measured.results.flatMap(({ spec, verdict }) =>
-      isSelected(verdict, spec, this.#runs.get(spec.name)!) ? spec : [],
-    );
+    return this.measured.results
+      .filter(({ spec, verdict }) => isSelected(verdict, spec, this.#runsOf(spec.name)))
+      .map(({ spec }) => spec);
   }
 
   /**
@@ -223,6 +221,7 @@ export class CheckRuns {
         (verdict.status === 'timed-out' || mayBeFlaky(spec, verdict))
       );
     };
+
     const origin = this.#checks.origin(this.#target);
     const failures = results.filter(({ verdict }) => verdict.status !== 'green');
     const doubtful = failures.filter(({ spec, verdict }) =>
@@ -231,10 +230,8 @@ export class CheckRuns {
 
     const renewed = new Map<string, Verdict>();
     for (const { verdict } of failures) {
-      renewed.set(
-        verdict.check,
-        verdict.cached ? { ...verdict, output: verdict.origin?.output ?? null } : verdict,
-      );
+      const output = verdict.origin?.output ?? null;
+      renewed.set(verdict.check, verdict.cached ? { ...verdict, output } : verdict);
     }
     const recurring = await this.#confirm(doubtful);
     for (const [check, { output }] of recurring) {
@@ -250,9 +247,8 @@ export class CheckRuns {
     const wants = ({ name }: work.CheckSpec): boolean =>
       !recurring.has(name) && doubtful.some(({ spec }) => spec.name === name);
     const again = { ...request, checks, redetect: false, wants, again: true, serial: this.#serial };
-    const fresh = checks.some(wants)
-      ? await this.#checks.measure(this.#target, again, this.#io)
-      : null;
+    let fresh: Measured | undefined;
+    if (checks.some(wants)) fresh = await this.#checks.measure(this.#target, again, this.#io);
     for (const { verdict } of fresh?.results ?? []) {
       const earlier = renewed.get(verdict.check)!;
       const hasRecurred =
@@ -264,25 +260,24 @@ export class CheckRuns {
       this.#checks.stopOverlapping();
     }
 
-    this.#first =
-      fresh?.problem != null
-        ? fresh
-        : {
-            ...this.#first,
-            results: results.map((row) => ({
-              ...row,
-              verdict: renewed.get(row.spec.name) ?? row.verdict,
-            })),
-          };
+    if (fresh?.problem != null) {
+      this.#first = fresh;
+      return;
+    }
+    const renewedResults = results.map((result) => ({
+      ...result,
+      verdict: renewed.get(result.spec.name) ?? result.verdict,
+    }));
+    this.#first = { ...this.#first, results: renewedResults };
   }
 
   /** Adds one execution of each check. Returns false if they could not be run. */
   async #repeat(specs: readonly work.CheckSpec[]): Promise<boolean> {
-    const latest = specs.map((spec) => ({ spec, verdict: this.#runs.get(spec.name)!.at(-1)! }));
+    const latest = specs.map((spec) => ({ spec, verdict: this.#runsOf(spec.name).at(-1)! }));
     const recurring = await this.#confirm(latest);
     for (const { verdict } of latest) {
       if (recurring.has(verdict.check)) {
-        this.#runs.get(verdict.check)!.push({ ...verdict, isInstrumented: false });
+        this.#runsOf(verdict.check).push({ ...verdict, isInstrumented: false });
       }
     }
     return this.#repeatWhole(specs.filter(({ name }) => !recurring.has(name)));
@@ -292,7 +287,7 @@ export class CheckRuns {
     if (specs.length === 0) return true;
     for (const { name } of specs) this.#repeated.add(name);
     const verdicts = await this.#execute(specs);
-    for (const verdict of verdicts) this.#runs.get(verdict.check)!.push(verdict);
+    for (const verdict of verdicts) this.#runsOf(verdict.check).push(verdict);
     return verdicts.length > 0;
   }
 
@@ -325,9 +320,8 @@ export class CheckRuns {
       serial: this.#serial,
       again: true,
     };
-    return (await this.#checks.measure(this.#target, request, this.#io)).results.map(
-      ({ verdict }) => verdict,
-    );
+    const { results } = await this.#checks.measure(this.#target, request, this.#io);
+    return results.map(({ verdict }) => verdict);
   }
 }
 
@@ -341,13 +335,11 @@ export async function narrowToFailures(
   target: TreeOfRun,
   io: ActivityIo,
 ): Promise<work.CheckSpec | null> {
-  if (
-    verdict.status !== 'red' ||
-    verdict.findings.length > 0 ||
-    testsInState(verdict, 'fail').length === 0
-  ) {
-    return null;
-  }
+  const onlyTestsFail =
+    verdict.status === 'red' &&
+    verdict.findings.length === 0 &&
+    testsInState(verdict, 'fail').length > 0;
+  if (!onlyTestsFail) return null;
   return narrowToTests(await withRunnerCommand(spec, target, io), verdict, 'fail');
 }
 
@@ -364,12 +356,13 @@ const isInstrumented = (verdict: Verdict): boolean =>
 
 /** Whether the check fails only in tests that failed `before` too. */
 function hasOnlyKnownFailures(verdict: Verdict, before: Verdict | undefined): boolean {
+  if (before === undefined) return false;
   const failing = testsInState(verdict, 'fail');
   return (
     verdict.status === 'red' &&
     failing.length > 0 &&
-    failing.every((test) => before?.tests?.[test] === 'fail') &&
-    verdict.findings.every((finding) => before!.findings.includes(finding))
+    failing.every((test) => before.tests?.[test] === 'fail') &&
+    verdict.findings.every((finding) => before.findings.includes(finding))
   );
 }
 
@@ -393,9 +386,9 @@ function skipsMore(verdict: Verdict, before: Verdict | undefined): boolean {
 function mayBeFlaky(spec: work.CheckSpec, verdict: Verdict): boolean {
   if (verdict.status === 'timed-out') return false;
   if (verdict.status === 'unavailable') return verdict.exitCode === null;
-  return spec.kind === 'tests'
-    ? !/\.(?:go|rs):\d+:\d+: /.test(verdict.cause)
-    : verdict.findings.length === 0;
+  if (spec.kind !== 'tests') return verdict.findings.length === 0;
+  const isCompileError = /\.(?:go|rs):\d+:\d+: /.test(verdict.cause);
+  return !isCompileError;
 }
 
 /**
@@ -403,23 +396,26 @@ function mayBeFlaky(spec: work.CheckSpec, verdict: Verdict): boolean {
  * added if a test, or the whole check, both failed and passed. Otherwise a repeated failure is
  * marked `confirmed`.
  */
-function combineRuns(runs: readonly Verdict[]): Verdict {
-  const first = runs[0]!;
+function combineRuns(runs: Readonly<Runs>): Verdict {
+  const first = runs[0];
   if (runs.length === 1) return first;
+
   const last = withCoverageOf(first, runs.at(-1)!);
   const failures = runs.map((run) => testsInState(run, 'fail'));
   const flaky = [...new Set(failures.flat())]
     .filter((test) => runs.some((run) => run.tests?.[test] === 'pass'))
     .map((test) => `${last.check}: ${test}`);
   if (flaky.length > 0) return { ...last, flaky };
-  // Coverage can make a whole check fail, for example by a threshold or a time limit.
-  const cause = `${last.check} ran again without coverage, with which it failed or skipped tests; --evidence off avoids that`;
+
   const plain = runs.filter((run) => !isInstrumented(run));
   if (last.status === 'green' && testsInState(last, 'fail').length === 0) {
-    return plain.every(({ status }) => status === 'green') && plain.length === 1
-      ? { ...last, cause }
-      : { ...last, flaky: [last.check] };
+    // Coverage can make a whole check fail, for example by a threshold or a time limit.
+    const failedOnlyWithCoverage = plain.length === 1 && plain[0]?.status === 'green';
+    if (!failedOnlyWithCoverage) return { ...last, flaky: [last.check] };
+    const cause = `${last.check} ran again without coverage, with which it failed or skipped tests; --evidence off avoids that`;
+    return { ...last, cause };
   }
+
   const isSameFailure = plain.length > 1 || first.status === last.status;
   return isSameFailure ? { ...last, confirmed: true } : last;
 }
@@ -439,19 +435,18 @@ function withCoverageOf(first: Verdict, last: Verdict): Verdict {
  * `runs`.
  */
 function neverPassed(
-  runs: readonly Verdict[],
+  runs: Readonly<Runs>,
   before: Verdict | undefined,
   unstable: readonly string[],
 ): string[] {
-  const first = runs[0]!;
+  const first = runs[0];
   if (before === undefined || runs.some(({ status }) => status !== 'red')) return [];
   const tests = testsInState(first, 'fail').filter(
     (test) => before.tests?.[test] === 'pass' && runs.every((run) => run.tests?.[test] === 'fail'),
   );
-  const wholeCheck = before.status === 'green' && before.tests === null ? [first.check] : [];
-  return [...wholeCheck, ...tests.map((test) => `${first.check}: ${test}`)].filter((name) =>
-    unstable.includes(name),
-  );
+  const names = tests.map((test) => `${first.check}: ${test}`);
+  if (before.status === 'green' && before.tests === null) names.unshift(first.check);
+  return names.filter((name) => unstable.includes(name));
 }
 
 function hasUnstableFailure({ check, flaky }: Verdict, unstable: readonly string[]): boolean {

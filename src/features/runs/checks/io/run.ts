@@ -99,10 +99,8 @@ export async function runCheck(
   checkout: Checkout,
   options: RunCheckOptions,
 ): Promise<Verdict> {
-  const obstacle =
-    spec.step !== undefined && options.sandbox !== 'full'
-      ? 'needs the full sandbox'
-      : spec.step?.obstacle;
+  const lacksSandbox = spec.step !== undefined && options.sandbox !== 'full';
+  const obstacle = lacksSandbox ? 'needs the full sandbox' : spec.step?.obstacle;
   if (obstacle !== undefined) return { ...notRunVerdict(`the step ${obstacle}`), check: spec.name };
 
   const watch = () =>
@@ -114,34 +112,28 @@ export async function runCheck(
     [readNewReports, readNewScan] = await watch();
     return inJob(argv, given);
   };
-  const script =
-    spec.step &&
-    (await stepScript(
-      spec,
-      spec.step,
-      checkout,
-      options.passEnv.filter((name) => name in options.env),
-    ));
+
+  const passedNames = options.passEnv.filter((name) => name in options.env);
+  const script = spec.step && (await stepScript(spec, spec.step, checkout, passedNames));
+  const sharesSandbox = options.awaitTurn !== undefined;
   // A step sets its own variables, and its job has started the services.
-  const services =
-    spec.job && options.awaitTurn === undefined ? { ...spec.job, env: {}, before: [] } : undefined;
+  const services = spec.job && !sharesSandbox ? { ...spec.job, env: {}, before: [] } : undefined;
   const job = script === undefined ? spec.job : services;
+  const { command, variables } = script ?? { command: spec.command, variables: '' };
+  const run = (hooked: string): Promise<ExecResult> =>
+    runInCheckout(
+      variables + hooked,
+      spec.directory,
+      checkout,
+      { ...options, exec, job },
+      spec.timeout,
+    );
   const { result, logs, cpuMs } = await withRunnerHooks(
-    {
-      ...spec,
-      command: script?.command ?? spec.command,
-      sharesSandbox: options.awaitTurn !== undefined,
-    },
+    { ...spec, command, sharesSandbox },
     checkout.temp,
-    (command) =>
-      runInCheckout(
-        (script?.variables ?? '') + command,
-        spec.directory,
-        checkout,
-        { ...options, exec, job },
-        spec.timeout,
-      ),
+    run,
   );
+
   const { stdout, stderr } = result;
   const directories = [
     await realpath(checkout.directory).catch(() => ''),
@@ -151,39 +143,44 @@ export async function runCheck(
   const parsedOutput = await parseOutput({ stdout, stderr, logs, directories, kind: spec.kind });
   const output =
     parsedOutput.text.trim() === '' ? null : await options.blobs.put(parsedOutput.text);
+
   const reports = await readNewReports();
   // A usable JUnit report replaces the other test results. Only events tell what it leaves out.
   const { text, findings, report = { unreached: [], gaps: [] } } = parsedOutput;
-  const results =
-    reports === null || 'problem' in reports
-      ? parsedOutput
-      : { ...reports, text, findings, report };
+  const isUsable = reports !== null && !('problem' in reports);
+  const results = isUsable ? { ...reports, text, findings, report } : parsedOutput;
   const baseVerdict = await deriveVerdict(spec, result, results, checkout);
+
   // Test output could contain text that looks like SARIF. A check that runs tests is therefore read
   // as SARIF only if it declares a report.
   const hasTests = baseVerdict.tests !== null || baseVerdict.counts !== null;
   const scan = hasTests && spec.sarif === undefined ? null : await readNewScan(result);
-  const skips = results.skipped && {
-    skips: await describeSkips(results.skipped, spec, checkout.directory),
-  };
-  const verdict = {
-    ...(scan === null ? baseVerdict : withScan(baseVerdict, scan)),
-    ...skips,
-    ...(cpuMs !== null && { cpuMs }),
-  };
+  let verdict: Verdict = scan === null ? baseVerdict : withScan(baseVerdict, scan);
+  if (results.skipped) {
+    const skips = await describeSkips(results.skipped, spec, checkout.directory);
+    verdict = { ...verdict, skips };
+  }
+  if (cpuMs !== null) verdict = { ...verdict, cpuMs };
+
   if (verdict.status !== 'green') {
     // This verdict, or a stored baseline from text, may have no complete list of tests. The failing
     // ones are then compared.
     const mayLackNames = verdict.tests === null || verdict.files !== undefined;
-    const failing =
-      mayLackNames && verdict.counts !== null ? { failing: readFailures(parsedOutput.text) } : {};
-    return { ...verdict, ...failing, output, clues: extractClues(parsedOutput.text) };
+    if (mayLackNames && verdict.counts !== null) {
+      verdict = { ...verdict, failing: readFailures(text) };
+    }
+    return { ...verdict, output, clues: extractClues(text) };
   }
   // Without the expected JUnit report, there is no evidence that the tests ran.
-  const missing = reports !== null && 'problem' in reports;
-  return missing
-    ? { ...verdict, output, status: 'unavailable', cause: reports.problem.slice(0, CAUSE_MAX) }
-    : { ...verdict, output };
+  if (reports !== null && 'problem' in reports) {
+    return {
+      ...verdict,
+      output,
+      status: 'unavailable',
+      cause: reports.problem.slice(0, CAUSE_MAX),
+    };
+  }
+  return { ...verdict, output };
 }
 
 /** Runs a shell command in the checkout: a check, or the user's `setup` command. */
@@ -194,48 +191,43 @@ export async function runInCheckout(
   options: RunCheckOptions,
   timeoutMs: number,
 ): Promise<ExecResult> {
+  const isSetup = options.network === true;
   const language = await languageEnv(
     checkout.directory,
     checkout.source,
     directory,
     checkout.temp,
     options.env,
-    {
-      hasOwnPython: checkout.dependencies?.hasOwnPython === true,
-      isSetup: options.network === true,
-    },
+    { hasOwnPython: checkout.dependencies?.hasOwnPython === true, isSetup },
   );
-  const isOffline = options.network !== true && options.sandbox !== 'none';
+  const isOffline = !isSetup && options.sandbox !== 'none';
+  const retrySettings = isOffline ? NO_RETRIES : {};
   const env = childEnv({
     from: options.env,
     temp: checkout.temp,
     port: await freePort(),
     passEnv: options.passEnv,
     bins: language.bins,
-    extra: { ...(isOffline && NO_RETRIES), ...language.extra, ...checkout.dependencies?.env },
+    extra: { ...retrySettings, ...language.extra, ...checkout.dependencies?.env },
   });
 
   // An editable Python install (`pip install -e`) points to the user's working tree. An import hook
   // redirects it to the clone. `editableSites` are the package directories that have such installs.
-  const hook =
-    language.editableSites.length > 0
-      ? await editableHook(checkout.directory, checkout.source, checkout.temp)
-      : null;
-  if (hook !== null) env.PYTHONPATH = [hook, env.PYTHONPATH ?? []].flat().join(delimiter);
   const sites = options.sandbox === 'full' ? language.editableSites : [];
+  let hook: string | null = null;
+  if (language.editableSites.length > 0) {
+    hook = await editableHook(checkout.directory, checkout.source, checkout.temp);
+  }
+  if (hook !== null) env.PYTHONPATH = [hook, env.PYTHONPATH ?? []].flat().join(delimiter);
   const prelude = hook === null ? '' : installHookCommand(hook, sites);
 
   const layers = [...(checkout.dependencies?.directories ?? []), ...sites];
   // A setup command may have to log in to a registry.
-  const readable = [
-    ...layers,
-    ...(options.network === true ? registryConfiguration(options.env) : []),
-  ];
+  const readable = [...layers];
+  if (isSetup) readable.push(...registryConfiguration(options.env));
 
-  const exec =
-    options.job === undefined
-      ? options.exec
-      : withJob(options.exec, options.job, { root: checkout.directory });
+  const { job } = options;
+  const exec = job ? withJob(options.exec, job, { root: checkout.directory }) : options.exec;
   return exec(['/bin/sh', '-c', prelude + command], {
     cwd: join(checkout.directory, directory),
     env,
@@ -247,7 +239,7 @@ export async function runInCheckout(
       writable: [checkout.directory, checkout.temp],
       ...(readable.length === 0 ? {} : { layers, readable }),
       network: options.network ?? false,
-      ports: options.network === true ? localRegistryPorts(options.env, checkout.source) : [],
+      ports: isSetup ? localRegistryPorts(options.env, checkout.source) : [],
       home: env.HOME!, // older tools keep state in HOME: nyc, coverage, browsers
     },
     signal: options.signal,
@@ -268,6 +260,7 @@ export async function deriveVerdict(
   const isTruncated = result.truncated && report === undefined;
   const runsTests =
     spec.kind === 'tests' || parsedOutput.tests !== null || parsedOutput.counts !== null;
+  const ignoresFindings = isTruncated || (runsTests && result.exitCode === 0);
   const verdict = {
     check: spec.name,
     exitCode: result.exitCode,
@@ -276,7 +269,7 @@ export async function deriveVerdict(
     counts: parsedOutput.counts,
     ...(report && { report }),
     ...(files && { files }),
-    findings: isTruncated || (runsTests && result.exitCode === 0) ? [] : parsedOutput.findings,
+    findings: ignoresFindings ? [] : parsedOutput.findings,
     durationMs: result.durationMs,
     cached: false,
     tail: tail(text),
@@ -286,6 +279,10 @@ export async function deriveVerdict(
     ...verdict,
     status,
     cause: cause.slice(0, CAUSE_MAX),
+  });
+  const stopped = (status: work.CheckVerdict['status'], cause: string): work.CheckVerdict => ({
+    ...withStatus(status, cause),
+    exitCode: null,
   });
 
   if (result.ended === 'not-started') {
@@ -297,37 +294,25 @@ export async function deriveVerdict(
         text,
       );
     const limit = `it did not finish within ${Math.round(spec.timeout / 1000)} s`;
-    return withStatus(
-      'timed-out',
-      `${limit}${watches ? ' because it watches for changes' : ''}: name a command that exits under checks: in skein.yaml, or raise its \`minutes\``,
-    );
+    const reason = watches ? ' because it watches for changes' : '';
+    const remedy = 'name a command that exits under checks: in skein.yaml, or raise its `minutes`';
+    return withStatus('timed-out', `${limit}${reason}: ${remedy}`);
   }
   if (result.ended === 'output-limit') {
-    return {
-      ...withStatus('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`),
-      exitCode: null,
-    };
+    return stopped('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`);
   }
 
   // A check that was killed by a resource limit or by SIGKILL has no meaningful result. Mark it
   // `unavailable`, a status that is never cached.
-  if (result.ended === 'over-limit') {
-    return { ...withStatus('unavailable', result.error), exitCode: null };
-  }
+  if (result.ended === 'over-limit') return stopped('unavailable', result.error);
   if (result.signalName === 'SIGKILL' || result.exitCode === 128 + 9) {
-    return {
-      ...withStatus(
-        'unavailable',
-        'it was killed, most often because memory ran out: run with fewer agents (--max-agents)',
-      ),
-      exitCode: null,
-    };
+    return stopped(
+      'unavailable',
+      'it was killed, most often because memory ran out: run with fewer agents (--max-agents)',
+    );
   }
   if (result.ended === 'signal' || result.ended === 'cancelled') {
-    return {
-      ...withStatus('red', `it was killed by ${result.signalName ?? 'a signal'}`),
-      exitCode: null,
-    };
+    return stopped('red', `it was killed by ${result.signalName ?? 'a signal'}`);
   }
   if (result.exitCode === 0) return withStatus('green', '');
 
@@ -335,11 +320,16 @@ export async function deriveVerdict(
   // Some runners count a file that fails to load as a failing test.
   const { passed = 0, failed = 0 } = verdict.counts ?? {};
   const hasRunTests = passed > 0 || failed > verdict.findings.filter(isLoadFailure).length;
-  const missing =
-    verdict.tests === null
-      ? await findStartFailure(spec, result.exitCode, errors, hasRunTests, checkout.directory)
-      : null;
-  if (missing !== null) return withStatus('unavailable', missing);
+  if (verdict.tests === null) {
+    const cause = await findStartFailure(
+      spec,
+      result.exitCode,
+      errors,
+      hasRunTests,
+      checkout.directory,
+    );
+    if (cause !== null) return withStatus('unavailable', cause);
+  }
 
   const readOnlyError = errors.find((line) => READ_ONLY.test(line));
   if (readOnlyError !== undefined && !readOnlyError.includes(checkout.directory)) {
@@ -395,9 +385,31 @@ async function findStartFailure(
   }
   if (/Failed to launch (?:the|local) browser|browserType\.launch: /.test(text)) {
     const why = /\bERROR:\S+\] ([^\n]+)/.exec(text)?.[1];
-    return `its browser does not start here${why === undefined ? '' : `: ${why}`}`;
+    const detail = why === undefined ? '' : `: ${why}`;
+    return `its browser does not start here${detail}`;
   }
 
+  const download = findDownloadFailure(errors, hasRunTests);
+  if (download !== null) return download;
+
+  const script =
+    /npm (?:ERR!|error) Missing script: "?([^"\n]+)"?/.exec(text) ??
+    /ERR_PNPM_NO_SCRIPT\S*\s+Missing script: (\S+)/.exec(text);
+  if (script !== null) return `package.json has no script ${script[1]}`;
+
+  if (hasRunTests) return null;
+  // An empty require stack means that Node's entry file is missing, rather than a later import.
+  const entry = /Error: Cannot find module '([^']+)'[\s\S]{0,4000}?requireStack: \[\]/.exec(text);
+  if (entry !== null) return `${entry[1]} does not exist`;
+  const target = /(?:^|\n)make: \*\*\* No rule to make target ['‘`"]([^'’`"]+)/.exec(text)?.[1];
+  if (target !== undefined && !target.includes('.')) return `the Makefile has no target ${target}`;
+
+  return spec.kind === 'tests' ? findMissingImport(text, clone, spec.directory) : null;
+}
+
+/** Describes what the check would have to download, or returns null. */
+function findDownloadFailure(errors: readonly string[], hasRunTests: boolean): string | null {
+  const text = errors.join('\n');
   if (/^\S+\.go:\d+:\d+: .*(?:dial tcp|GOPROXY=off)/m.test(text)) {
     return 'a Go module is not on this machine, and checks have no network: go mod download';
   }
@@ -413,14 +425,17 @@ async function findStartFailure(
   if (gradleArtifact !== null) {
     return `Gradle lacks ${gradleArtifact[1]}, and checks have no network: run gradle test once`;
   }
+
   const offline = hasRunTests ? '' : errors.filter((line) => OFFLINE.test(line)).join('\n');
   if (offline !== '') {
     const host =
       /(?:getaddrinfo E\w+|resolve host:?|Unknown host|UnknownHostException:|: lookup) '?([\w.-]+)/.exec(
         offline,
       )?.[1];
-    return `it needs the network${host === undefined ? '' : ` (${host})`}, which checks do not have`;
+    const detail = host === undefined ? '' : ` (${host})`;
+    return `it needs the network${detail}, which checks do not have`;
   }
+
   const crate = /error: no matching package named `([\w-]+)` found[\s\S]{0,1000}offline mode/.exec(
     text,
   );
@@ -430,38 +445,29 @@ async function findStartFailure(
   if (text.includes('rustup could not choose a version of')) {
     return 'rustup has no toolchain here: rustup default stable';
   }
-
-  const script =
-    /npm (?:ERR!|error) Missing script: "?([^"\n]+)"?/.exec(text) ??
-    /ERR_PNPM_NO_SCRIPT\S*\s+Missing script: (\S+)/.exec(text);
-  if (script !== null) return `package.json has no script ${script[1]}`;
-
-  if (hasRunTests) return null;
-  // An empty require stack means that Node's entry file is missing, rather than a later import.
-  const entry = /Error: Cannot find module '([^']+)'[\s\S]{0,4000}?requireStack: \[\]/.exec(text);
-  if (entry !== null) return `${entry[1]} does not exist`;
-  const target = /(?:^|\n)make: \*\*\* No rule to make target ['‘`"]([^'’`"]+)/.exec(text);
-  if (target !== null && !target[1]!.includes('.')) {
-    return `the Makefile has no target ${target[1]}`;
-  }
-
-  if (spec.kind === 'tests') {
-    const needed = /Cannot find (?:package|module) '((?:@[\w.-]+\/)?[\w][\w.-]*)(?:\/[^']*)?'/.exec(
-      text,
-    )?.[1];
-    if (needed !== undefined && !(await isPackageInstalled(clone, spec.directory, needed))) {
-      return `the package ${needed} is not installed`;
-    }
-    const [, imported, part = ''] =
-      /(?:^|\n)(?:E\s+)?ModuleNotFoundError: No module named '(\w+)([\w.]*)/.exec(text) ?? [];
-    if (imported !== undefined && !(await hasModule(join(clone, spec.directory), imported))) {
-      return (await hasModule(join(clone, spec.directory, 'src'), imported))
-        ? `the repository's own package ${imported} is not installed: pip install -e .`
-        : `Python has no module ${imported}${part}: ${part === '' ? '' : 'correct the import, or '}install it in the virtual environment`;
-    }
-  }
-
   return null;
+}
+
+/** Describes a package that the tests import and that is not installed, or returns null. */
+async function findMissingImport(
+  text: string,
+  clone: string,
+  directory: string,
+): Promise<string | null> {
+  const [, needed] =
+    /Cannot find (?:package|module) '((?:@[\w.-]+\/)?[\w][\w.-]*)(?:\/[^']*)?'/.exec(text) ?? [];
+  if (needed !== undefined && !(await isPackageInstalled(clone, directory, needed))) {
+    return `the package ${needed} is not installed`;
+  }
+
+  const [, imported, part = ''] =
+    /(?:^|\n)(?:E\s+)?ModuleNotFoundError: No module named '(\w+)([\w.]*)/.exec(text) ?? [];
+  if (imported === undefined || (await hasModule(join(clone, directory), imported))) return null;
+  if (await hasModule(join(clone, directory, 'src'), imported)) {
+    return `the repository's own package ${imported} is not installed: pip install -e .`;
+  }
+  const alternative = part === '' ? '' : 'correct the import, or ';
+  return `Python has no module ${imported}${part}: ${alternative}install it in the virtual environment`;
 }
 
 /** Whether Python would find the module in that directory. */
@@ -475,11 +481,12 @@ async function isPackageInstalled(
   directory: string,
   name: string,
 ): Promise<boolean> {
-  for (let at = directory; ; at = at.includes('/') ? at.slice(0, at.lastIndexOf('/')) : '') {
-    if ((await readdir(join(clone, at, 'node_modules', name)).catch(() => null)) !== null) {
-      return true;
-    }
+  let at = directory;
+  for (;;) {
+    const files = await readdir(join(clone, at, 'node_modules', name)).catch(() => null);
+    if (files !== null) return true;
     if (at === '') return false;
+    at = at.includes('/') ? at.slice(0, at.lastIndexOf('/')) : '';
   }
 }
 
@@ -499,49 +506,46 @@ function describeFailures(
   { tests, counts }: Pick<work.CheckVerdict, 'tests' | 'counts'>,
   text: string,
 ): string {
-  const failed =
-    tests === null && counts !== null
-      ? readFailures(text)
-      : Object.entries(tests ?? {}).flatMap(([name, state]) => (state === 'fail' ? [name] : []));
+  const results = Object.entries(tests ?? {});
+  let failed = results.filter(([, state]) => state === 'fail').map(([name]) => name);
+  if (tests === null && counts !== null) failed = readFailures(text);
   const leafFailures = failed.filter(
     (name) => !failed.some((other) => other.startsWith(`${name} > `)),
   );
-  if (leafFailures.length === 0) return '';
+  const [first] = leafFailures;
+  if (first === undefined) return '';
   const error = firstFailureMessage(text);
-  if (error === '' && !Object.values(tests ?? {}).includes('pass')) return '';
-  const first = leafFailures.slice(0, FAILURES_NAMED);
-  const named =
-    first.join('; ').length <= NAMES_CHARS_MAX ? first : [truncate(first[0]!, NAMES_CHARS_MAX)];
-  const more =
-    leafFailures.length > named.length ? `; and ${leafFailures.length - named.length} more` : '';
-  return truncate(
-    `fails: ${named.join('; ')}${more}${error === '' ? '' : `; first error: ${error}`}`,
-    CAUSE_MAX,
-  );
+  if (error === '' && !results.some(([, state]) => state === 'pass')) return '';
+
+  let named = leafFailures.slice(0, FAILURES_NAMED);
+  if (named.join('; ').length > NAMES_CHARS_MAX) named = [truncate(first, NAMES_CHARS_MAX)];
+  const parts = [...named];
+  if (leafFailures.length > named.length) {
+    parts.push(`and ${leafFailures.length - named.length} more`);
+  }
+  if (error !== '') parts.push(`first error: ${error}`);
+  return truncate(`fails: ${parts.join('; ')}`, CAUSE_MAX);
 }
 
 /** Returns the first line that describes an error, for one-line reports. */
 function firstError(text: string): string {
-  const line = text.split('\n').find(
-    (each) =>
-      // Skip passing tests and numbered lines of quoted source, which may contain words like
-      // "Error".
-      (!/^\s*(?:✔|✓|√|ok |(?:> *)?\d+ +[│|])/.test(each) &&
-        /(?:^|\s|\()(?:\w*Error|error|FAIL(?:ED)?|not ok|✖|✕|×|panicked)\b/.test(
-          each.slice(0, 1000),
-        )) ||
-      /^\s*(?:✖|✕|×) /.test(each),
+  const line = text.split('\n').find(describesError) ?? '';
+  return line.trim().slice(0, 300);
+}
+
+function describesError(line: string): boolean {
+  if (/^\s*(?:✖|✕|×) /.test(line)) return true;
+  // Passing tests and numbered lines of quoted source may contain words like "Error".
+  if (/^\s*(?:✔|✓|√|ok |(?:> *)?\d+ +[│|])/.test(line)) return false;
+  return /(?:^|\s|\()(?:\w*Error|error|FAIL(?:ED)?|not ok|✖|✕|×|panicked)\b/.test(
+    line.slice(0, 1000),
   );
-  return (line ?? '').trim().slice(0, 300);
 }
 
 function tail(text: string): string {
   const bytes = Buffer.from(text.trimEnd(), 'utf8');
+  if (bytes.length <= TAIL_BYTES) return bytes.toString('utf8');
+  const end = bytes.subarray(bytes.length - TAIL_BYTES).toString('utf8');
   // Truncating inside a character leaves replacement characters at the start, so drop them.
-  return bytes.length <= TAIL_BYTES
-    ? bytes.toString('utf8')
-    : bytes
-        .subarray(bytes.length - TAIL_BYTES)
-        .toString('utf8')
-        .replace(/^\uFFFD+/, '');
+  return end.replace(/^\uFFFD+/, '');
 }

@@ -64,14 +64,14 @@ export interface Verdict extends work.CheckVerdict {
    */
   readonly origin?: { readonly run: string; readonly output: BlobRef | null };
   /**
-   * Set only on the first verdict of a baseline: the earlier versions of tests that landed changes
+   * Set only on the first verdict of a baseline: the earlier versions of tests that ready changes
    * edited, which later changes must still pass.
    */
   readonly earlier?: readonly EarlierTests[];
 }
 
 /**
- * The version of the tests from before a landed change edited them. Later changes are also run
+ * The version of the tests from before a ready change edited them. Later changes are also run
  * against this version, so that an edit cannot weaken the tests unnoticed.
  */
 export interface EarlierTests {
@@ -117,15 +117,14 @@ export function asTestCheck(
   spec: work.CheckSpec,
   { tests, counts }: work.CheckVerdict,
 ): work.CheckSpec {
-  return spec.kind === 'tests' || (tests === null && counts === null)
-    ? spec
-    : { ...spec, kind: 'tests' };
+  const reportsTests = tests !== null || counts !== null;
+  return reportsTests && spec.kind !== 'tests' ? { ...spec, kind: 'tests' } : spec;
 }
 
 export function testsInState(verdict: work.CheckVerdict, wanted: work.TestState): string[] {
-  return Object.entries(verdict.tests ?? {}).flatMap(([test, state]) =>
-    state === wanted ? [test] : [],
-  );
+  return Object.entries(verdict.tests ?? {})
+    .filter(([, state]) => state === wanted)
+    .map(([test]) => test);
 }
 
 /** Lists the failing tests (`check: test`), and the check itself unless it passes. */
@@ -137,7 +136,7 @@ export function failureNames(verdict: work.CheckVerdict): string[] {
 export function summarizeVerdict(verdict: Verdict): work.VerdictSummary {
   const failed = verdict.counts?.failed ?? testsInState(verdict, 'fail').length;
   const skipped = verdict.counts?.skipped ?? testsInState(verdict, 'skip').length;
-  return {
+  let summary: work.VerdictSummary = {
     check: verdict.check,
     status: verdict.status,
     cause: verdict.cause,
@@ -147,12 +146,17 @@ export function summarizeVerdict(verdict: Verdict): work.VerdictSummary {
     findings: verdict.findings.length,
     durationMs: verdict.durationMs,
     cached: verdict.cached,
-    ...(verdict.pictures && { takesPictures: true }),
-    ...(testedNothing(verdict) && {
-      notCompared: failed === 0 ? NO_TEST_RAN : 'everything, because no test passed',
-    }),
-    ...(skipped > 0 && { skipNote: formatSkips(skipped, verdict.skips?.reasons ?? []) }),
   };
+
+  if (verdict.pictures) summary = { ...summary, takesPictures: true };
+  if (testedNothing(verdict)) {
+    const notCompared = failed === 0 ? NO_TEST_RAN : 'everything, because no test passed';
+    summary = { ...summary, notCompared };
+  }
+  if (skipped > 0) {
+    summary = { ...summary, skipNote: formatSkips(skipped, verdict.skips?.reasons ?? []) };
+  }
+  return summary;
 }
 
 /**
@@ -170,11 +174,12 @@ export function testedNothing(verdict: work.CheckVerdict): boolean {
 }
 
 function formatSkips(count: number, reasons: readonly string[]): string {
-  const shown = [
-    ...reasons.slice(0, REASONS_SHOWN),
-    ...(reasons.length > REASONS_SHOWN ? ['and other reasons'] : []),
-  ];
-  return `${count} ${count === 1 ? 'test' : 'tests'} skipped${shown.length === 0 ? '' : ` (${shown.join('; ')})`}`;
+  const total = count === 1 ? '1 test skipped' : `${count} tests skipped`;
+  if (reasons.length === 0) return total;
+
+  const shown = reasons.slice(0, REASONS_SHOWN);
+  if (reasons.length > REASONS_SHOWN) shown.push('and other reasons');
+  return `${total} (${shown.join('; ')})`;
 }
 
 /**
@@ -197,16 +202,13 @@ export function notRunVerdict(
   tail: string = '',
   durationMs: number = 0,
 ): Omit<work.CheckVerdict, 'check'> {
-  const nothing = {
+  return {
     exitCode: null,
     tests: null,
     counts: null,
     findings: [],
     cached: false,
     output: null,
-  };
-  return {
-    ...nothing,
     status: 'unavailable',
     cause: cause.slice(0, 500),
     durationMs,
@@ -223,23 +225,28 @@ export function verdictDifferences(
   b: readonly work.CheckVerdict[],
 ): readonly string[] {
   const found: string[] = [];
-  for (const [index, one] of a.entries()) {
+  for (const [index, verdict] of a.entries()) {
     const other = b[index]!;
-    const names =
-      one.tests === null || other.tests === null
-        ? []
-        : [...new Set([...Object.keys(one.tests), ...Object.keys(other.tests)])].filter(
-            (name) => one.tests![name] !== other.tests![name],
-          );
-    found.push(...names.map((name) => `${one.check}: ${name}`));
+    const names = differingTests(verdict, other);
+    found.push(...names.map((name) => `${verdict.check}: ${name}`));
+
     const checkDiffers =
-      one.status !== other.status ||
-      (one.tests === null) !== (other.tests === null) ||
-      JSON.stringify(one.counts) !== JSON.stringify(other.counts) ||
-      one.findings.join('\n') !== other.findings.join('\n');
-    if (names.length === 0 && checkDiffers) found.push(one.check);
+      verdict.status !== other.status ||
+      (verdict.tests === null) !== (other.tests === null) ||
+      JSON.stringify(verdict.counts) !== JSON.stringify(other.counts) ||
+      verdict.findings.join('\n') !== other.findings.join('\n');
+    if (names.length === 0 && checkDiffers) found.push(verdict.check);
   }
   return found;
+}
+
+function differingTests(
+  { tests: a }: work.CheckVerdict,
+  { tests: b }: work.CheckVerdict,
+): string[] {
+  if (a === null || b === null) return [];
+  const names = new Set([...Object.keys(a), ...Object.keys(b)]);
+  return [...names].filter((name) => a[name] !== b[name]);
 }
 
 export type VerdictWithSpec = Verdict & { readonly spec: work.CheckSpec };

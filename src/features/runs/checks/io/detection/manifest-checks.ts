@@ -48,6 +48,8 @@ export interface ManifestChecks {
   readonly notRun: readonly NotRun[];
 }
 
+const TASK_FILES = ['GNUmakefile', 'makefile', 'Makefile', 'justfile', 'Justfile', '.justfile'];
+
 export async function manifestChecks({
   top,
   tree,
@@ -86,9 +88,10 @@ export async function manifestChecks({
     if (await onPath(tool, searchPath)) return true;
     const missing = { check, cause: `${tool} is not on PATH`, todo };
     if (tests !== undefined) untested.push({ ...missing, ...tests });
-    if (!unavailable.some((other) => other.check === check && other.cause.startsWith(`${tool} `))) {
-      unavailable.push(missing);
-    }
+    const isRecorded = unavailable.some(
+      (other) => other.check === check && other.cause.startsWith(`${tool} `),
+    );
+    if (!isRecorded) unavailable.push(missing);
     return false;
   };
 
@@ -96,12 +99,10 @@ export async function manifestChecks({
   const testsIn = (
     directory: string,
     pattern: RegExp,
-  ): Pick<UntestedSystem, 'directory' | 'need'> => ({
-    directory,
-    need: tree.treeFiles.some((file) => isWithin(file, directory) && pattern.test(file))
-      ? 'required'
-      : 'fallback',
-  });
+  ): Pick<UntestedSystem, 'directory' | 'need'> => {
+    const hasTests = tree.treeFiles.some((file) => isWithin(file, directory) && pattern.test(file));
+    return { directory, need: hasTests ? 'required' : 'fallback' };
+  };
 
   const built = await packagesToBuild(top, tree, packages);
   const nameTests = !(await hasReporters(tree));
@@ -112,15 +113,9 @@ export async function manifestChecks({
   const django = await djangoProjects(tree, files);
   for (const directory of django) {
     const todo = 'create the virtual environment as .venv';
-    if (
-      await requireTool(
-        'python',
-        'manage.py test',
-        { directory, need: 'required' },
-        todo,
-        await searchPathFor(directory),
-      )
-    ) {
+    const tests = { directory, need: 'required' } as const;
+    const searchPath = await searchPathFor(directory);
+    if (await requireTool('python', 'manage.py test', tests, todo, searchPath)) {
       // At verbosity 2, Django names each test.
       addTests(directory, 'manage.py test', 'python manage.py test --noinput -v 2', 'manage.py');
     }
@@ -129,14 +124,10 @@ export async function manifestChecks({
   const otherFiles = tree.treeFiles.filter(
     (file) => !django.some((directory) => isWithin(file, directory)),
   );
+  const withoutDjango: Tree = { treeFiles: otherFiles, readFile: (file) => tree.readFile(file) };
   for (const root of pythonProjects(files)) {
     const before = checks.length;
-    const runs = await pytestRuns(
-      { treeFiles: otherFiles, readFile: (file) => tree.readFile(file) },
-      files,
-      root,
-    );
-    for (const run of runs) await addPytestCheck(run);
+    for (const run of await pytestRuns(withoutDjango, files, root)) await addPytestCheck(run);
     if (checks.length > before) pytestRoots.push(root);
   }
 
@@ -146,23 +137,19 @@ export async function manifestChecks({
     }
   }
   for (const directory of projectRoots(files, ['Cargo.toml'])) {
-    if (
-      (await onPath('cargo', path)) ||
-      (await requireTool('cargo', 'cargo test', {
-        directory,
-        need: await rustNeed(tree, directory),
-      }))
-    ) {
-      addTests(directory, 'cargo test', 'cargo test --workspace --no-fail-fast', 'Cargo.toml');
+    if (!(await onPath('cargo', path))) {
+      const need = await rustNeed(tree, directory);
+      if (!(await requireTool('cargo', 'cargo test', { directory, need }))) continue;
     }
+    addTests(directory, 'cargo test', 'cargo test --workspace --no-fail-fast', 'Cargo.toml');
   }
 
   await addJavaChecks();
   for (const project of await cmakeProjects(tree, files)) await addBuildCheck(project);
   await addMakeAndJustChecks();
 
-  if (scripts !== null) {
-    notRun.push(...addOtherScripts(packages, packageManager!.name, scripts, checks));
+  if (packageManager !== null && scripts !== null) {
+    notRun.push(...addOtherScripts(packages, packageManager.name, scripts, checks));
   }
   return { list, untested, notRun };
 
@@ -172,7 +159,8 @@ export async function manifestChecks({
       join(top, directory, bin),
       join(top, bin),
     ]);
-    return [...(venv === null ? [] : [join(venv, 'bin')]), ...local, path].join(delimiter);
+    if (venv !== null) local.unshift(join(venv, 'bin'));
+    return [...local, path].join(delimiter);
   }
 
   /**
@@ -192,23 +180,16 @@ export async function manifestChecks({
     const isHelper =
       pytestRoots.some((root) => isWithin(directory, root)) ||
       checks.some((check) => check.kind === 'tests' && isWithin(directory, check.directory));
-    const need = isHelper
-      ? 'fallback'
-      : /gradle/.test(label)
-        ? testsIn(directory, /(?:^|\/)src\/\w*[Tt]est\//).need
-        : 'required';
+    let need: UntestedSystem['need'] = 'required';
+    if (isHelper) need = 'fallback';
+    else if (/gradle/.test(label)) need = testsIn(directory, /(?:^|\/)src\/\w*[Tt]est\//).need;
+
     if (problem !== undefined) {
       unavailable.push({ check: name, ...problem });
       untested.push({ check: name, ...problem, directory, need });
     } else if (tool === null || (await requireTool(tool, name, { directory, need }))) {
-      add({
-        name,
-        command,
-        directory,
-        kind: 'tests',
-        source,
-        ...(isHelper ? { optional: true } : {}),
-      });
+      const check = { name, command, directory, kind: 'tests', source } as const;
+      add(isHelper ? { ...check, optional: true } : check);
     }
   }
 
@@ -221,18 +202,18 @@ export async function manifestChecks({
         files.has(pathInDirectory(directory, 'mvnw')) &&
         existsSync(join(homedir(), '.m2', 'wrapper', 'dists'));
       const name = checkLabel(directory, 'mvn test');
-      if (
-        isWrapped ||
-        (await requireTool('mvn', name, testsIn(directory, /(?:^|\/)src\/test\//)))
-      ) {
-        addTests(
-          directory,
-          'mvn test',
-          `${isWrapped ? './mvnw' : 'mvn'} --batch-mode --offline --fail-at-end test`,
-          'pom.xml',
-        );
-      }
+      const tests = testsIn(directory, /(?:^|\/)src\/test\//);
+      if (!isWrapped && !(await requireTool('mvn', name, tests))) continue;
+
+      const program = isWrapped ? './mvnw' : 'mvn';
+      addTests(
+        directory,
+        'mvn test',
+        `${program} --batch-mode --offline --fail-at-end test`,
+        'pom.xml',
+      );
     }
+
     for (const project of await gradleProjects(tree, files, path, env)) {
       if (!maven.includes(project.directory)) await addBuildCheck(project);
     }
@@ -245,16 +226,10 @@ export async function manifestChecks({
       // another language.
       const isProject = isConfigured || hasPythonManifest(files, directory);
       const manager = projectManager(top, directory, env);
-      const todo =
-        manager === undefined
-          ? undefined
-          : `${directory === '' ? '' : `cd ${directory} && `}${manager.install}`;
-      await requireTool(
-        'pytest',
-        name,
-        { directory, need: isProject ? 'wrappable' : 'fallback' },
-        todo,
-      );
+      const enter = directory === '' ? '' : `cd ${directory} && `;
+      const todo = manager && enter + manager.install;
+      const need = isProject ? 'wrappable' : 'fallback';
+      await requireTool('pytest', name, { directory, need }, todo);
       return;
     }
     add({
@@ -272,53 +247,41 @@ export async function manifestChecks({
    * of its kind.
    */
   async function addMakeAndJustChecks(): Promise<void> {
-    for (const file of [
-      'GNUmakefile',
-      'makefile',
-      'Makefile',
-      'justfile',
-      'Justfile',
-      '.justfile',
-    ]) {
+    for (const file of TASK_FILES) {
       const tool = /just/i.test(file) ? 'just' : 'make';
       const text = files.has(file) ? await tree.readFile(file) : null;
       if (text === null) continue;
-      const targets = ['lint', 'check', 'test'].filter((target) =>
-        tool === 'make'
-          ? new RegExp(`^(?:[^\\s:=#]+\\s+)*${target}(?:\\s+[^\\s:=#]+)*\\s*::?(?!=)`, 'm').test(
-              text,
-            )
-          : new RegExp(`^@?${target}(?:\\s[^:\\n]*)?:(?!=)`, 'm').test(text),
-      );
-      for (const target of targets) {
-        const kind = target === 'lint' ? 'findings' : 'tests';
-        const name = `${tool} ${target}`;
-        const sameKindChecks = checks.filter(
-          (check) => check.kind === kind && check.directory === '' && check.source !== file,
-        );
-        if (sameKindChecks.length > 0 || (kind === 'tests' && pytestRoots.includes(''))) {
-          notRun.push({
-            name,
-            reason: `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`,
-            runsTests: false,
-          });
-        } else if (
-          await requireTool(
-            tool,
-            name,
-            kind === 'tests' ? { directory: '', need: 'fallback' } : undefined,
-          )
-        ) {
-          add({
-            name,
-            command: name,
-            directory: '',
-            kind,
-            source: file,
-            ...(kind === 'findings' && { optional: true }),
-          });
-        }
+      for (const target of ['lint', 'check', 'test']) {
+        if (hasTarget(tool, text, target)) await addTargetCheck(tool, file, target);
       }
     }
   }
+
+  async function addTargetCheck(tool: string, file: string, target: string): Promise<void> {
+    const kind = target === 'lint' ? 'findings' : 'tests';
+    const name = `${tool} ${target}`;
+    const hasOtherCheck = checks.some(
+      (check) => check.kind === kind && check.directory === '' && check.source !== file,
+    );
+    if (hasOtherCheck || (kind === 'tests' && pytestRoots.includes(''))) {
+      const reason = kind === 'tests' ? 'another check runs the tests' : 'another check lints';
+      notRun.push({ name, reason, runsTests: false });
+      return;
+    }
+
+    const check = { name, command: name, directory: '', kind, source: file } as const;
+    if (kind === 'tests') {
+      if (await requireTool(tool, name, { directory: '', need: 'fallback' })) add(check);
+    } else if (await requireTool(tool, name)) {
+      add({ ...check, optional: true });
+    }
+  }
+}
+
+function hasTarget(tool: 'make' | 'just', text: string, target: string): boolean {
+  const patterns = {
+    make: `^(?:[^\\s:=#]+\\s+)*${target}(?:\\s+[^\\s:=#]+)*\\s*::?(?!=)`,
+    just: `^@?${target}(?:\\s[^:\\n]*)?:(?!=)`,
+  };
+  return new RegExp(patterns[tool], 'm').test(text);
 }

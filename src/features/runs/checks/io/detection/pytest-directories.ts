@@ -52,10 +52,8 @@ export async function pytestRuns(
   files: ReadonlySet<string>,
   root: string,
 ): Promise<PytestRun[]> {
-  return runsIn(
-    root,
-    tree.treeFiles.filter((file) => isWithin(file, root) && TEST_FILE.test(file)),
-  );
+  const allTests = tree.treeFiles.filter((file) => isWithin(file, root) && TEST_FILE.test(file));
+  return runsIn(root, allTests);
 
   async function runsIn(directory: string, tests: readonly string[]): Promise<PytestRun[]> {
     const settings = await readSettings(tree, directory);
@@ -66,6 +64,7 @@ export async function pytestRuns(
         testPaths.some((path) => matchesWorkspaceGlob(`${path}/**`, file)));
     const coversNested = isConfigured || files.has(pathInDirectory(directory, 'conftest.py'));
     const testsOf = (nested: string): string[] => tests.filter((file) => isWithin(file, nested));
+
     const isSeparate = async (nested: string): Promise<boolean> => {
       if (!hasPythonManifest(files, nested)) return false;
       const isCovered = testsOf(nested).some(isCollected);
@@ -79,35 +78,32 @@ export async function pytestRuns(
       );
     };
 
+    const testDirectories = new Set(tests.flatMap((file) => directoryAndAncestors(file).slice(1)));
     let separate: string[] = [];
+    const isInSeparate = (path: string): boolean => separate.some((outer) => isWithin(path, outer));
     // A directory sorts before those inside it.
-    for (const nested of [
-      ...new Set(tests.flatMap((file) => directoryAndAncestors(file).slice(1))),
-    ].toSorted()) {
-      if (
-        nested.length > directory.length &&
-        !separate.some((outer) => isWithin(nested, outer)) &&
-        (await isSeparate(nested))
-      ) {
-        separate.push(nested);
-      }
+    for (const nested of [...testDirectories].toSorted()) {
+      if (nested.length <= directory.length || isInSeparate(nested)) continue;
+      if (await isSeparate(nested)) separate.push(nested);
     }
-    const hasOwnTests =
-      separate.length === 0
-        ? isConfigured || tests.length > 0
-        : settings.collectsOtherFiles ||
-          tests.some((file) => isCollected(file) && !separate.some((at) => isWithin(file, at)));
-    // `--ignore` has no effect on a path that `testpaths` names, so such a project would be tested
-    // twice.
+
+    let hasOwnTests = isConfigured || tests.length > 0;
+    if (separate.length > 0) {
+      hasOwnTests =
+        settings.collectsOtherFiles ||
+        tests.some((file) => isCollected(file) && !isInSeparate(file));
+    }
+
+    const runs: PytestRun[] = [];
     if (hasOwnTests) {
+      // `--ignore` has no effect on a path that `testpaths` names, so such a project would be
+      // tested twice.
       separate = separate.filter((nested) => !testPaths.some((path) => pointsInto(path, nested)));
+      const options = separate
+        .filter((nested) => testsOf(nested).some(isCollected))
+        .map((nested) => ` --ignore=${shellWord(relativeTo(directory, nested))}`);
+      runs.push({ directory, command: `pytest${options.join('')}`, isConfigured });
     }
-    const options = separate
-      .filter((nested) => testsOf(nested).some(isCollected))
-      .map((nested) => ` --ignore=${shellWord(relativeTo(directory, nested))}`);
-    const runs: PytestRun[] = hasOwnTests
-      ? [{ directory, command: `pytest${options.join('')}`, isConfigured }]
-      : [];
     for (const nested of separate) runs.push(...(await runsIn(nested, testsOf(nested))));
     return runs;
   }
@@ -119,10 +115,14 @@ async function readSettings(tree: Tree, directory: string): Promise<Settings> {
   const manifest = await read('pyproject.toml');
   const tools = table((await readToml(manifest)).tool);
   const workspace = table(table(tools.uv).workspace);
-  const paths = (value: unknown): string[] =>
-    [typeof value === 'string' ? value.match(/\S+/g) : value]
+  const paths = (value: unknown): string[] => {
+    const listed = typeof value === 'string' ? value.match(/\S+/g) : value;
+    return [listed]
       .flat()
-      .flatMap((path) => (typeof path === 'string' ? resolveIn(directory, path) : []));
+      .filter((path) => typeof path === 'string')
+      .map((path) => resolveIn(directory, path));
+  };
+
   // In pytest's order of precedence.
   let options: Readonly<Record<string, unknown>> | null = null;
   const ini = await read('pytest.ini');
@@ -134,6 +134,7 @@ async function readSettings(tree: Tree, directory: string): Promise<Settings> {
   options ??=
     iniSection(await read('tox.ini'), 'pytest') ??
     iniSection(await read('setup.cfg'), 'tool:pytest');
+
   const testPaths = paths(options?.testpaths);
   return {
     isConfigured: options !== null,
@@ -153,12 +154,8 @@ function iniSection(text: string | null, name: string): Record<string, string> |
     .split(/^(?=\[)/m)
     .find((part) => part.startsWith(`[${name}]`));
   if (section === undefined) return null;
-  return Object.fromEntries(
-    [...section.matchAll(/^(\w+)[ \t]*[=:](.*(?:\n[ \t].*)*)/gm)].map((match) => [
-      match[1]!,
-      match[2]!,
-    ]),
-  );
+  const options = [...section.matchAll(/^(\w+)[ \t]*[=:](.*(?:\n[ \t].*)*)/gm)];
+  return Object.fromEntries(options.map(([, key = '', value = '']) => [key, value]));
 }
 
 /**
@@ -175,15 +172,19 @@ async function importsFrom(
     new Set(
       tree.treeFiles
         .filter((file) => file.endsWith('.py') && isWithin(file, directory))
-        .map((file) => /^(?:src\/)?([^/.]*)/.exec(relativeTo(directory, file))![1]!),
+        .map((file) =>
+          relativeTo(directory, file)
+            .replace(/^src\//, '')
+            .replace(/[/.].*/s, ''),
+        ),
     );
   const provided = modulesIn(outer);
   const own = modulesIn(nested);
+
   for (const file of tests.slice(0, IMPORTERS_MAX)) {
-    for (const [, name] of ((await tree.readFile(file)) ?? '').matchAll(
-      /^(?:from|import) +(\w+)/gm,
-    )) {
-      if (provided.has(name!) && !own.has(name!)) return true;
+    const text = (await tree.readFile(file)) ?? '';
+    for (const [, name = ''] of text.matchAll(/^(?:from|import) +(\w+)/gm)) {
+      if (provided.has(name) && !own.has(name)) return true;
     }
   }
   return false;

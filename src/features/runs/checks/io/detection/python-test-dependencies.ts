@@ -48,10 +48,21 @@ const TOOL =
 /**
  * How tests use a plugin, if not through a fixture or marker that starts with the plugin's name.
  */
-const PLUGIN_USE: Readonly<Record<string, RegExp>> = { mock: /\bmocker\b/, qt: /\bqtbot\b/ };
+const PLUGIN_USE: ReadonlyMap<string, RegExp> = new Map([
+  ['mock', /\bmocker\b/],
+  ['qt', /\bqtbot\b/],
+]);
 const TEST_FILE = /(?:^|\/)(?:test_[^/]*|[^/]*_test|conftest)\.py$/;
+const REQUIREMENTS_FILE =
+  /^(?:(?:tests?\/)?[\w.-]*requirements[\w.-]*|requirements\/[\w.-]+)\.txt$/;
 const TEST_FILES_MAX = 2000;
 const NAMED_MAX = 8;
+/** The options with which a manager installs an extra or a group. */
+const INSTALL_OPTIONS = {
+  poetry: { extra: '--extras', group: '--with' },
+  uv: { extra: '--extra', group: '--group' },
+  pdm: { extra: '--group', group: '--group' },
+};
 
 /**
  * Prints the names that are missing. Its arguments are pairs of a name and a marker. A marker that
@@ -99,6 +110,7 @@ export async function missingTestDependencies(
     ({ name }) => name !== 'pytest',
   );
   if (declared.length === 0) return null;
+
   const root = join(top, directory);
   const venv = await pythonEnvironment(top, directory, env);
   const python = await interpreterOfPytest(venv, env.PATH ?? '');
@@ -114,45 +126,57 @@ export async function missingTestDependencies(
     ({ name, marker }) => absent.has(`${name};${marker}`) && !isOwnModule(tree, name),
   );
   if (candidates.length === 0) return null;
+
+  const testFiles = tree.treeFiles.filter(
+    (path) => isWithin(path, directory) && TEST_FILE.test(path),
+  );
   const tests: string[] = [];
-  for (const file of tree.treeFiles
-    .filter((path) => isWithin(path, directory) && TEST_FILE.test(path))
-    .slice(0, TEST_FILES_MAX)) {
+  for (const file of testFiles.slice(0, TEST_FILES_MAX)) {
     tests.push((await tree.readFile(file)) ?? '');
   }
-  const needed = candidates.filter((each) => isNeeded(each, tests));
+  const needed = candidates.filter((candidate) => isNeeded(candidate, tests));
   // The first declaration of a package determines how to install it.
-  const missing = needed.filter((each) => each === needed.find(({ name }) => name === each.name));
-  if (missing.length === 0) return null;
-  const names = missing.map(({ name }) => name);
-  const shown =
-    names.slice(0, NAMED_MAX).join(', ') +
-    (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : '');
-  const files = [...new Set(missing.map(({ file }) => pathInDirectory(directory, file)))].join(
-    ' and ',
+  const missing = needed.filter(
+    (declaration) => declaration === needed.find(({ name }) => name === declaration.name),
   );
+  if (missing.length === 0) return null;
+
   const manager = projectManager(top, directory, env);
-  const needsVenv =
-    venv === null && (await queryTool([python, '-c', IS_MANAGED], root, env))?.trim() === 'True';
-  const target = needsVenv ? NEW_PYTHON : venv === null ? python : join(venv, 'bin', 'python');
-  const installs = [...new Set(missing.map((each) => installCommand(each, manager, target)))];
-  const createsVenv = installs.some((command) => command.startsWith(NEW_PYTHON));
-  const commands = createsVenv
-    ? [`${python} -m venv .venv`, ...installs, `${NEW_PYTHON} -m pip install pytest`]
-    : installs;
+  let target = python;
+  if (venv !== null) {
+    target = join(venv, 'bin', 'python');
+  } else {
+    const isManaged = await queryTool([python, '-c', IS_MANAGED], root, env);
+    if (isManaged?.trim() === 'True') target = NEW_PYTHON;
+  }
+
+  const commands = [
+    ...new Set(missing.map((declaration) => installCommand(declaration, manager, target))),
+  ];
+  if (commands.some((command) => command.startsWith(NEW_PYTHON))) {
+    commands.unshift(`${python} -m venv .venv`);
+    commands.push(`${NEW_PYTHON} -m pip install pytest`);
+  }
+  if (directory !== '') commands.unshift(`cd ${directory}`);
+
+  const files = new Set(missing.map(({ file }) => pathInDirectory(directory, file)));
   return {
     check: checkLabel(directory, 'pytest'),
-    cause: `${python} lacks ${shown}, declared in ${files}`,
-    todo: [...(directory === '' ? [] : [`cd ${directory}`]), ...commands].join(' && '),
+    cause: `${python} lacks ${formatNames(missing)}, declared in ${[...files].join(' and ')}`,
+    todo: commands.join(' && '),
   };
+}
+
+function formatNames(packages: readonly Declared[]): string {
+  const names = packages.map(({ name }) => name);
+  if (names.length <= NAMED_MAX) return names.join(', ');
+  return `${names.slice(0, NAMED_MAX).join(', ')} and ${names.length - NAMED_MAX} more`;
 }
 
 /** Returns the Python that the `pytest` command starts, as far as its first line tells. */
 async function interpreterOfPytest(venv: string | null, path: string): Promise<string> {
-  const pytest = await findProgram(
-    'pytest',
-    venv === null ? path : [join(venv, 'bin'), path].join(delimiter),
-  );
+  const searchPath = venv === null ? path : [join(venv, 'bin'), path].join(delimiter);
+  const pytest = await findProgram('pytest', searchPath);
   if (pytest === null) return 'python3';
   const script = await readFile(pytest, 'utf8').catch(() => '');
   const named = /^#! ?(\/\S*\/(?:python|pypy)[\d.]*)\s/.exec(script)?.[1];
@@ -171,11 +195,13 @@ function isNeeded({ name, group, kind }: Declared, tests: readonly string[]): bo
   const uses = (pattern: RegExp): boolean => tests.some((text) => pattern.test(text));
   // `importorskip` or `find_spec` shows that the tests expect the package to be absent.
   if (uses(new RegExp(`(?:importorskip|find_spec)\\(\\s*["']${module}\\b`, 'i'))) return false;
+
   const isOptional = kind === 'extra' || kind === 'optional group';
   const isForTests = TEST_GROUP.test(group);
   if (!isForTests && !DEFAULT_GROUP.test(group)) return false;
   if (uses(new RegExp(`^(?:import|from) ${module}\\b`, 'im'))) return true;
   if (TOOL.test(name)) return false;
+
   const plugin = /^pytest_(.+)/.exec(module)?.[1];
   // An indented import is conditional.
   if (plugin === undefined) {
@@ -184,9 +210,7 @@ function isNeeded({ name, group, kind }: Declared, tests: readonly string[]): bo
     );
   }
   const fixtureOrMarker = new RegExp(`(?:mark\\.|def test\\w*\\([^)]*\\b)${plugin}`);
-  return (
-    !isOptional || uses(Object.hasOwn(PLUGIN_USE, plugin) ? PLUGIN_USE[plugin]! : fixtureOrMarker)
-  );
+  return !isOptional || uses(PLUGIN_USE.get(plugin) ?? fixtureOrMarker);
 }
 
 function installCommand(
@@ -200,12 +224,8 @@ function installCommand(
     return `${python} -m pip install ${name}`;
   }
   if (kind === 'main' || (kind === 'group' && group === 'dev')) return manager.install;
-  const options = {
-    poetry: ['--extras', '--with'],
-    uv: ['--extra', '--group'],
-    pdm: ['--group', '--group'],
-  }[manager.name];
-  return `${manager.install} ${options[kind === 'extra' ? 0 : 1]} ${group}`;
+  const option = INSTALL_OPTIONS[manager.name][kind === 'extra' ? 'extra' : 'group'];
+  return `${manager.install} ${option} ${group}`;
 }
 
 async function declaredPackages(tree: Tree, directory: string): Promise<Declared[]> {
@@ -218,9 +238,8 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
     group: string,
     requirements: unknown,
   ): void => {
-    for (const requirement of Array.isArray(requirements)
-      ? requirements
-      : tableRequirements(requirements)) {
+    const list = Array.isArray(requirements) ? requirements : tableRequirements(requirements);
+    for (const requirement of list) {
       if (typeof requirement !== 'string') continue;
       const [, name, marker = ''] =
         /^([A-Za-z\d][\w.-]*)(?=$|[\s[(<>=!~@;])[^;]*(?:;(.*))?$/.exec(requirement) ?? [];
@@ -241,12 +260,8 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
   const addGroups = (kind: Declared['kind'], groups: unknown): void => {
     for (const [group, list] of Object.entries(table(groups))) {
       const isOptional = kind === 'group' && table(table(poetry.group)[group]).optional === true;
-      add(
-        'pyproject.toml',
-        isOptional ? 'optional group' : kind,
-        group,
-        Array.isArray(list) ? list : table(list).dependencies,
-      );
+      const requirements = Array.isArray(list) ? list : table(list).dependencies;
+      add('pyproject.toml', isOptional ? 'optional group' : kind, group, requirements);
     }
   };
 
@@ -266,13 +281,10 @@ async function declaredPackages(tree: Tree, directory: string): Promise<Declared
   addGroups('extra', project['optional-dependencies']);
 
   for (const path of tree.treeFiles) {
-    const file =
-      path.endsWith('.txt') && isWithin(path, directory)
-        ? posix.relative(`/${directory}`, `/${path}`)
-        : '';
-    if (!/^(?:(?:tests?\/)?[\w.-]*requirements[\w.-]*|requirements\/[\w.-]+)\.txt$/.test(file)) {
-      continue;
-    }
+    if (!path.endsWith('.txt') || !isWithin(path, directory)) continue;
+    const file = posix.relative(`/${directory}`, `/${path}`);
+    if (!REQUIREMENTS_FILE.test(file)) continue;
+
     const text = (await read(file)) ?? '';
     const name = posix.basename(file, '.txt');
     // A compiled file also pins the dependencies of tools, so it is read like a development group.
@@ -296,11 +308,8 @@ function tableRequirements(dependencies: unknown): string[] {
       Array.isArray(spec) ||
       rest.optional === true ||
       Object.keys(rest).some((key) => /python|platform|os_name/.test(key));
-    return name === 'python' || isConditional
-      ? []
-      : typeof markers === 'string'
-        ? `${name}; ${markers}`
-        : name;
+    if (name === 'python' || isConditional) return [];
+    return typeof markers === 'string' ? `${name}; ${markers}` : name;
   });
 }
 

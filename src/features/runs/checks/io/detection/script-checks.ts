@@ -17,12 +17,22 @@ import {
 import type { Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 
+const TYPE_CHECK_SCRIPTS = [
+  'typecheck',
+  'type-check',
+  'check-types',
+  'check:types',
+  'types:check',
+  'tsc',
+  'types',
+];
+
 /**
  * The scripts that become checks, in the order in which they run. Each row lists alternative names
  * for one kind of check, and the first name that a package has is used.
  */
 const SCRIPTS: readonly (readonly string[])[] = [
-  ['typecheck', 'type-check', 'check-types', 'check:types', 'types:check', 'tsc', 'types'],
+  TYPE_CHECK_SCRIPTS,
   ['lint'],
   ['format:check', 'fmt:check', 'prettier:check', 'check:format'],
   ['check'],
@@ -91,16 +101,17 @@ export function scriptChecks(
   // Build first, since type checks and tests both need the output. If the root's test script calls
   // `build`, that covers all packages. If it uses Turborepo or Nx, no build is added, because they
   // build what they need themselves.
-  if (built.length > 0 && rootTest.some(({ script }) => script === 'build')) {
-    addScript(root!, 'build');
+  const testCallsBuild = rootTest.some(({ script }) => script === 'build');
+  if (root !== undefined && built.length > 0 && testCallsBuild) {
+    addScript(root, 'build');
   } else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) {
     for (const pkg of built) addScript(pkg, 'build');
   }
 
   for (const scriptNames of SCRIPTS) {
-    const covered = root === undefined ? null : coveredBy(root, scriptNames);
+    const coversMembers = root !== undefined && checksMembers(root, scriptNames);
     for (const pkg of packages) {
-      if (pkg.member && covered !== null) continue;
+      if (pkg.member && coversMembers) continue;
       const script = findScript(pkg, scriptNames);
       if (script !== undefined) addScript(pkg, script, STYLE_SCRIPT.test(script));
     }
@@ -109,13 +120,9 @@ export function scriptChecks(
   // If `build` runs the TypeScript compiler and there is no type check script, use it as the type
   // check.
   for (const pkg of packages) {
-    const build = pkg.scripts.build ?? '';
-    if (
-      /^(?:tsc|vue-tsc)$/.test(programArgs(build)[0] ?? '') &&
-      findScript(pkg, SCRIPTS[0]!) === undefined
-    ) {
-      addScript(pkg, 'build');
-    }
+    const [program] = programArgs(pkg.scripts.build ?? '');
+    const isCompiler = program === 'tsc' || program === 'vue-tsc';
+    if (isCompiler && findScript(pkg, TYPE_CHECK_SCRIPTS) === undefined) addScript(pkg, 'build');
   }
 
   return {
@@ -134,10 +141,8 @@ export function scriptChecks(
   function addScript(pkg: Package, script: string, optional = false): void {
     added.add(pathInDirectory(pkg.directory, script));
     const line = pkg.scripts[script]!;
-    const scriptLabel = checkLabel(
-      pkg.directory,
-      script === 'test' ? `${manager.name} test` : `${manager.name} run ${script}`,
-    );
+    const call = script === 'test' ? 'test' : `run ${script}`;
+    const scriptLabel = checkLabel(pkg.directory, `${manager.name} ${call}`);
     if (isPlaceholder(line)) {
       notes.push(
         `${scriptLabel} is the placeholder that says "no test specified": it counts as no tests`,
@@ -148,19 +153,20 @@ export function scriptChecks(
     const source = `${pathInDirectory(pkg.directory, 'package.json')} scripts.${script}`;
     // With Yarn Plug'n'Play, only Yarn can locate the installed tools, so the script is run whole.
     if (files.has('.pnp.cjs')) {
-      add({
+      const check = {
         name: scriptLabel,
         command: `yarn run ${script}`,
         directory: pkg.directory,
         kind: classifyCommand(line, script),
         source,
-        ...(optional ? { optional } : {}),
-      });
+      };
+      add(optional ? { ...check, optional } : check);
       return;
     }
 
     const expansion = expandScript(script, pkg.scripts, pkg.directory);
     for (const note of expansion.notes) notes.push(`${scriptLabel}: ${note}`);
+    const isSingleCommand = expansion.parts.length === 1 && splitChain(line)?.length === 1;
     for (const part of expansion.parts) {
       if (NON_CHECK_SCRIPT.test(part.script) && part.script !== script) continue;
       added.add(`${part.directory}\0${part.command}`);
@@ -176,21 +182,23 @@ export function scriptChecks(
       }
       if (oneShot.note !== '') notes.push(`${scriptLabel}: ${oneShot.note}`);
 
-      const isWholeScript = expansion.parts.length === 1 && splitChain(line)?.length === 1;
+      let name = scriptLabel;
+      if (!isSingleCommand) {
+        name = checkLabel(pkg.directory, partName(part, expansion.parts, manager.name));
+      }
       // Commands that use npm's environment variables, and wireit, work only when the package
       // manager starts them.
       const needsPackageManager = /\bnpm_|\bINIT_CWD\b|^wireit$/.test(part.command);
-      add({
-        name: isWholeScript
-          ? scriptLabel
-          : checkLabel(pkg.directory, partName(part, expansion.parts, manager.name)),
+      const check = {
+        name,
         command: needsPackageManager ? `${manager.name} run ${part.script}` : oneShot.command,
         directory: part.directory,
         kind: classifyCommand(part.command, part.script),
         source,
-        // `posttest` often uploads results to a service, so it is optional.
-        ...(optional || part.script === 'posttest' ? { optional: true } : {}),
-      });
+      };
+      // `posttest` often uploads results to a service, so it is optional.
+      const isOptional = optional || part.script === 'posttest';
+      add(isOptional ? { ...check, optional: true } : check);
     }
   }
 }
@@ -207,8 +215,8 @@ function partName(part: Part, all: readonly Part[], manager: string): string {
   const isUnique = !all.some(
     (other) => other !== part && other.script === part.script && withoutOptions(other) === short,
   );
-  if (isUnique && short === part.script) return short;
-  return `${part.script}: ${isUnique ? short : part.command}`;
+  if (!isUnique) return `${part.script}: ${part.command}`;
+  return short === part.script ? short : `${part.script}: ${short}`;
 }
 
 /**
@@ -223,19 +231,17 @@ function findScript({ scripts }: Package, scriptNames: readonly string[]): strin
 }
 
 /**
- * Finds the root package's script among `scriptNames`. Returns its name if it also checks the
- * workspace's packages, or null if they have to be checked individually.
+ * Whether the root package's script among `scriptNames` also checks the workspace's packages.
+ * Otherwise they have to be checked individually.
  */
-function coveredBy(root: Package, scriptNames: readonly string[]): string | null {
+function checksMembers(root: Package, scriptNames: readonly string[]): boolean {
   const script = findScript(root, scriptNames);
-  if (script === undefined || isPlaceholder(root.scripts[script]!)) return null;
-  const parts = expandScript(script, root.scripts, '').parts;
+  if (script === undefined || isPlaceholder(root.scripts[script]!)) return false;
+  const { parts } = expandScript(script, root.scripts, '');
   return parts.some(
-    (part) =>
-      VISITS_PACKAGES.test(part.command) || VISITS_FILES.test(programArgs(part.command)[0] ?? ''),
-  )
-    ? script
-    : null;
+    ({ command }) =>
+      VISITS_PACKAGES.test(command) || VISITS_FILES.test(programArgs(command)[0] ?? ''),
+  );
 }
 
 function isPlaceholder(line: string): boolean {

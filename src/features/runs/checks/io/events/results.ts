@@ -39,10 +39,12 @@ export function readRunnerResults(
 ): RunnerResults | null {
   const all = logs.flatMap((log) => parseInvocation(log) ?? []);
   if (all.length === 0) return null;
+
   const clean = (value: string): string => relative(plain(value), directories).trim();
   const sections = readSections(text, true);
   const sources = new Map(all.map((run) => [run, findSource(run, sections)]));
   const sourceOf = (run: Invocation): string => sources.get(run) ?? '';
+
   const unfit = new Set(
     all.filter((run) => hasEvent(run, 'unsupported')).map(({ runner }) => runner),
   );
@@ -60,17 +62,17 @@ export function readRunnerResults(
   if (runs.length === 0) return null;
 
   const tests = runs.flatMap((run) => listTests(run, sourceOf(run), clean));
-  let counts = countResults(
-    tests.flatMap(({ name, state, isSuite }) =>
-      isSuite || state === 'unreached' ? [] : [[name, state]],
-    ),
+  const counted = tests.flatMap(({ name, state, isSuite }) =>
+    isSuite || state === 'unreached' ? [] : [[name, state] as const],
   );
+  let counts = countResults(counted);
   const groups = runs.flatMap(({ events }) =>
     events.filter((event) => event.type === 'skipped-group'),
   );
   counts = { ...counts, skipped: counts.skipped + groups.length };
   const findings = runs.flatMap((run) => listErrors(run, clean));
   const gaps = runs.flatMap((run) => listGaps(run, clean));
+
   let hasAllNames = true;
   for (const section of textOnly) {
     const own = section.counts ?? countResults(section.named);
@@ -81,6 +83,7 @@ export function readRunnerResults(
     }
     gaps.push(`what the console text of ${section.runner} leaves out`);
   }
+
   const printedFailures = sections.reduce(
     (total, section) => total + (section.counts?.failed ?? 0),
     0,
@@ -88,12 +91,14 @@ export function readRunnerResults(
   if (printedFailures > counts.failed + findings.length) {
     gaps.push('the failing tests that only the console text shows');
   }
-  const printed =
-    textOnly.length === 0 && unfit.size === 0 ? readBuildFailures(text) : readLoadFailures(text);
+
+  const hasAllEvents = textOnly.length === 0 && unfit.size === 0;
+  const printed = hasAllEvents ? readBuildFailures(text) : readLoadFailures(text);
   const errors = [
     ...findings,
     ...printed.filter((finding) => !findings.includes(finding)),
   ].toSorted();
+
   const skips = [...tests.filter(({ state }) => state === 'skip'), ...groups];
   const skipped = skips.length > 0 && {
     skipped: skips.map(({ file, reason = '' }) => ({ file: clean(file), reason: clean(reason) })),
@@ -106,16 +111,17 @@ export function readRunnerResults(
   const reached = named.flatMap(({ name, state }) =>
     state === 'unreached' ? [] : [[name, state] as const],
   );
+  const unreached = named.filter(({ state }) => state === 'unreached');
+  const inFiles = named.filter(({ file }) => file !== '');
+  const hasResults = reached.length + sections.length + groups.length > 0;
   return {
     tests: reached.length === 0 ? null : Object.fromEntries(reached),
-    files: Object.fromEntries(
-      named.flatMap(({ name, file }) => (file === '' ? [] : [[name, file]])),
-    ),
-    counts: reached.length + sections.length + groups.length === 0 ? null : counts,
+    files: Object.fromEntries(inFiles.map(({ name, file }) => [name, file])),
+    counts: hasResults ? counts : null,
     findings: errors,
     ...skipped,
     report: {
-      unreached: named.flatMap(({ name, state }) => (state === 'unreached' ? name : [])),
+      unreached: unreached.map(({ name }) => name),
       gaps: [...new Set(gaps)].toSorted(),
     },
   };
@@ -131,10 +137,10 @@ const inSource = (source: string, name: string): string =>
  * behind pnpm, or else ''.
  */
 function findSource(run: Invocation, sections: readonly Section[]): string {
-  const named = sections.find(({ source }) => source === run.package);
-  return (
-    (named ?? sections.find(({ source }) => run.directory.endsWith(`/${source}`)))?.source ?? ''
-  );
+  const section =
+    sections.find(({ source }) => source === run.package) ??
+    sections.find(({ source }) => run.directory.endsWith(`/${source}`));
+  return section?.source ?? '';
 }
 
 /** Any runner may print TAP, so only the names tell whose it is. */
@@ -144,7 +150,7 @@ function mayHavePrinted({ runner, events }: Invocation, section: Section, clean:
   const forms = (name: string): string[] => [
     name,
     name.replaceAll(' > ', ' '),
-    name.split(' > ')[0]!,
+    name.replace(/ > .*/s, ''),
   ];
   return (
     names.size === 0 ||
@@ -172,7 +178,8 @@ function listErrors(run: Invocation, clean: Clean): string[] {
       return loadFailure(clean(relative(event.file || directory, [directory])));
     }
     if (event.type !== 'error') return [];
-    const message = clean(event.message).split('\n')[0]!.slice(0, MESSAGE_MAX);
+    const [firstLine = ''] = clean(event.message).split('\n');
+    const message = firstLine.slice(0, MESSAGE_MAX);
     return errorOutsideTests(clean(event.file || directory), maskVaryingParts(message));
   });
   if (hasEvent(run, 'test') && !hasEvent(run, 'end')) {
@@ -191,13 +198,14 @@ function maskVaryingParts(message: string): string {
 }
 
 function listGaps(run: Invocation, clean: Clean): string[] {
-  const gaps = run.events.flatMap((event) =>
-    event.type === 'gap' ? clean(event.what).slice(0, MESSAGE_MAX) : [],
-  );
-  const where = clean(run.directory) === '.' ? '' : ` in ${clean(run.directory)}`;
-  return hasEvent(run, 'end')
-    ? gaps
-    : [...gaps, `the tests that ${run.runner} did not finish${where}`];
+  const gaps = run.events
+    .filter((event) => event.type === 'gap')
+    .map(({ what }) => clean(what).slice(0, MESSAGE_MAX));
+  if (hasEvent(run, 'end')) return gaps;
+
+  const directory = clean(run.directory);
+  const where = directory === '.' ? '' : ` in ${directory}`;
+  return [...gaps, `the tests that ${run.runner} did not finish${where}`];
 }
 
 /**
@@ -213,7 +221,10 @@ function distinguishNamesakes(tests: readonly Test[]): Test[] {
       let name = first;
       let count = 1;
       for (const test of repetitions) {
-        while (unique.has(name)) name = `${first} (${(count += 1)})`;
+        while (unique.has(name)) {
+          count += 1;
+          name = `${first} (${count})`;
+        }
         unique.set(name, { ...test, name });
       }
     }

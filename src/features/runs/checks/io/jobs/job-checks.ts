@@ -13,7 +13,7 @@ import { clientVariables, withConfigured } from '../services/jobs.ts';
 import { verdictKey } from '../verdict-cache.ts';
 import { describeJob, type PlannedJob } from './accounts.ts';
 import { mapVariables, redirect } from './addresses.ts';
-import { expandVariables, isVariable } from './ci/translation.ts';
+import { expandVariables, isVariable, type Variables } from './ci/translation.ts';
 import { isInstall, withoutLauncher } from './installs.ts';
 import {
   type JobSite,
@@ -36,6 +36,13 @@ export interface JobChecks {
   runsTestsLike(check: work.CheckSpec): boolean;
   /** Returns the job of a check that is not a step, if CI runs such tests with services. */
   jobFor(check: work.CheckSpec): work.CheckJob | undefined;
+}
+
+/** A step whose services and variables a check that is not a step may get. */
+interface Lender {
+  readonly sorted: SortedJob;
+  readonly step: SortedStep;
+  readonly job: work.CheckJob;
 }
 
 const SHELLS: Readonly<Record<string, string>> = {
@@ -61,56 +68,41 @@ const MINUTES_MAX = 7 * 24 * 60;
 export async function planJobChecks(site: JobSite): Promise<JobChecks> {
   const jobs = await sortJobs(site);
   const checks: NewCheck[] = [];
-  const lenders: { sorted: SortedJob; step: SortedStep; job: work.CheckJob }[] = [];
+  const lenders: Lender[] = [];
   for (const sorted of jobs) {
     const hasRunner = sorted.steps.some(({ programs }) => programs.hasRunner);
     const hasTests = sorted.steps.some(({ programs }) => programs.kind === 'tests');
     let after = '';
-    for (const step of sorted.steps.filter(
-      (each) => each.fate === 'runs' || each.programs.kind === 'tests',
-    )) {
+    for (const step of sorted.steps) {
+      const isTest = step.programs.kind === 'tests';
+      if (step.fate !== 'runs' && !isTest) continue;
       const job = await checkJob(sorted, step, site);
-      if (step.programs.kind === 'tests' || !hasTests) lenders.push({ sorted, step, job });
+      if (isTest || !hasTests) lenders.push({ sorted, step, job });
       if (sorted.obstacle !== undefined || (step.fate !== 'runs' && !isBlockedTest(step))) continue;
 
       // Beside a known runner, a step that is only named like a test need not work on this machine.
-      const isRequired = step.programs.kind === 'tests' && (step.programs.hasRunner || !hasRunner);
-      const check = stepCheck(
-        sorted,
-        step,
-        hasTests ? withConfigured(job, site.access)! : job,
-        after,
-      );
+      const isRequired = isTest && (step.programs.hasRunner || !hasRunner);
+      const configured = hasTests ? withConfigured(job, site.access)! : job;
+      const check = stepCheck(sorted, step, configured, after);
       checks.push(isRequired ? check : { ...check, optional: true });
-      after = verdictKey([after, check.command, check.directory, canonicalJson(check.step)]).slice(
-        0,
-        16,
-      );
+
+      const key = verdictKey([after, check.command, check.directory, canonicalJson(check.step)]);
+      after = key.slice(0, 16);
     }
   }
 
-  const tested = jobs.flatMap(({ steps, obstacle }) =>
-    steps.filter(
-      ({ fate, programs }) =>
-        obstacle === undefined && fate === 'runs' && programs.kind === 'tests',
-    ),
-  );
+  const tested = jobs
+    .filter(({ obstacle }) => obstacle === undefined)
+    .flatMap(({ steps }) => steps)
+    .filter(({ fate, programs }) => fate === 'runs' && programs.kind === 'tests');
   const testText = tested
     .flatMap(({ step, programs }) => [step.run, ...programs.commands.map(asProgram)])
     .join('\n');
-  const omittedTests = jobs.flatMap(({ steps, obstacle }) =>
-    steps
-      .filter(
-        ({ fate, programs, reason }) =>
-          (obstacle !== undefined || fate === 'left-out') &&
-          (programs.kind === 'tests' || reason === OWN_ENVIRONMENTS),
-      )
-      .map(({ name, reason }) => ({ name, reason: obstacle ?? reason, runsTests: true })),
-  );
+
   return {
     checks,
     jobs: jobs.filter(({ obstacle }) => obstacle !== NOT_LISTED).map(describeJob),
-    omittedTests,
+    omittedTests: jobs.flatMap(listOmittedTests),
     runsTestsLike: (check) =>
       ecosystemOf(`${check.source} ${check.command}`)?.test(testText) ?? true,
     jobFor(check) {
@@ -118,6 +110,13 @@ export async function planJobChecks(site: JobSite): Promise<JobChecks> {
       return lender && lend(lender.job, lender.sorted, check, site);
     },
   };
+}
+
+function listOmittedTests({ steps, obstacle }: SortedJob): NotRun[] {
+  return steps
+    .filter(({ fate }) => obstacle !== undefined || fate === 'left-out')
+    .filter(({ programs, reason }) => programs.kind === 'tests' || reason === OWN_ENVIRONMENTS)
+    .map(({ name, reason }) => ({ name, reason: obstacle ?? reason, runsTests: true }));
 }
 
 const ecosystemOf = (text: string): RegExp | undefined =>
@@ -150,6 +149,7 @@ function stepCheck(
     after: after || 'none',
   };
   if (sorted.fate !== 'runs') step.obstacle = sorted.reason;
+
   const command = redirect(run, '', services.started);
   const check = {
     name: sorted.name,
@@ -160,16 +160,14 @@ function stepCheck(
     job,
     step,
   };
-  return minutes === undefined
-    ? check
-    : { ...check, timeout: Math.ceil(Math.min(minutes, MINUTES_MAX) * 60_000) };
+  if (minutes === undefined) return check;
+  return { ...check, timeout: Math.ceil(Math.min(minutes, MINUTES_MAX) * 60_000) };
 }
 
 /** The variable by which scripts recognise the CI that a job comes `from`. */
 function ciMarker(from: string): Record<string, string> {
-  return from === ''
-    ? {}
-    : { [from.startsWith('.gitlab') ? 'GITLAB_CI' : 'GITHUB_ACTIONS']: 'true' };
+  if (from === '') return {};
+  return from.startsWith('.gitlab') ? { GITLAB_CI: 'true' } : { GITHUB_ACTIONS: 'true' };
 }
 
 /**
@@ -183,16 +181,9 @@ async function checkJob(
 ): Promise<work.CheckJob> {
   const { started, missing } = services;
   const earlier = steps.slice(0, steps.indexOf(at));
-  const scripts =
-    started.length === 0 ? '' : [...earlier, at].map(({ step }) => step.run).join('\n');
-  const exported = [...scripts.matchAll(EXPORTS)]
-    .filter((match) => match[2] !== undefined || at.step.run.includes(match[0]))
-    .map(
-      (match) => [match[2] ?? match[4]!, expandVariables(match[3] ?? match[6]!, job.env)] as const,
-    )
-    .filter(([name, value]) => isVariable(name, value) && !value.includes('$'));
+  const exported = started.length === 0 ? {} : exportedVariables(earlier, at, job.env);
   const variables = await withPortVariables(
-    { ...job.env, ...Object.fromEntries(exported), ...at.step.env },
+    { ...job.env, ...exported, ...at.step.env },
     started,
     tree,
   );
@@ -201,54 +192,65 @@ async function checkJob(
 
   const preparing = earlier.filter(({ programs }) => programs.kind === 'build');
   const before = preparing
-    .filter(
-      ({ fate, step }) =>
-        started.length > 0 && fate !== 'setup' && fate !== 'left-out' && step.run.length < TEXT_MAX,
-    )
-    .filter(
-      ({ step, programs }) => !step.run.includes('GITHUB_') && !programs.commands.some(isInstall),
-    )
-    .map(({ step }) => ({
-      command: redirect(
-        `${splitChain(step.run) === null ? 'set -e\n' : ''}${withoutLauncher(step.run)}`,
-        '',
-        started,
-      ),
-      directory: step.directory ?? '',
-      ...(step.env && { env: redirected(step.env) }),
-    }));
+    .filter((step) => started.length > 0 && isPlainCommand(step))
+    .map(({ step }) => {
+      const prelude = splitChain(step.run) === null ? 'set -e\n' : '';
+      const command = redirect(prelude + withoutLauncher(step.run), '', started);
+      const preparation = { command, directory: step.directory ?? '' };
+      return step.env ? { ...preparation, env: redirected(step.env) } : preparation;
+    });
   const result: work.CheckJob = {
     services: started.map(({ service }) => service),
     env: { ...clientVariables(started.map(({ service }) => service)), ...redirected(variables) },
     before: before.slice(0, BEFORE_MAX),
   };
-  const lacks = [
-    ...missing,
-    ...preparing.flatMap(({ fate, name, reason }) =>
-      fate === 'left-out' ? `the step ${name} (${reason})` : [],
-    ),
-  ];
-  return lacks.length === 0
-    ? result
-    : { ...result, lacks: truncate(lacks.join(' and '), TEXT_MAX) };
+
+  const leftOut = preparing.filter(({ fate }) => fate === 'left-out');
+  const lacks = [...missing, ...leftOut.map(({ name, reason }) => `the step ${name} (${reason})`)];
+  if (lacks.length === 0) return result;
+  return { ...result, lacks: truncate(lacks.join(' and '), TEXT_MAX) };
+}
+
+/** The variables that these steps write to `$GITHUB_ENV`, and those that `at` itself exports. */
+function exportedVariables(
+  earlier: readonly SortedStep[],
+  at: SortedStep,
+  jobEnv: Variables,
+): Variables {
+  const scripts = [...earlier, at].map(({ step }) => step.run).join('\n');
+  const exported: [name: string, value: string][] = [];
+  for (const match of scripts.matchAll(EXPORTS)) {
+    const [line, , writtenName, writtenValue, exportName = '', , exportValue = ''] = match;
+    if (writtenName === undefined && !at.step.run.includes(line)) continue;
+    const name = writtenName ?? exportName;
+    const value = expandVariables(writtenValue ?? exportValue, jobEnv);
+    if (isVariable(name, value) && !value.includes('$')) exported.push([name, value]);
+  }
+  return Object.fromEntries(exported);
+}
+
+/** Whether the step can also run outside its job. */
+function isPlainCommand({ fate, step, programs }: SortedStep): boolean {
+  if (fate === 'setup' || fate === 'left-out' || step.run.length >= TEXT_MAX) return false;
+  return !step.run.includes('GITHUB_') && !programs.commands.some(isInstall);
 }
 
 /**
  * Prefers the step with the check's own command, and then tests of the same kind in a related
  * directory.
  */
-function findLender<T extends { step: SortedStep; job: work.CheckJob }>(
-  all: readonly T[],
+function findLender(
+  all: readonly Lender[],
   check: NewCheck,
   isListed: boolean,
-): T | undefined {
+): Lender | undefined {
   const nearby = all.filter(
     ({ step: { step } }) =>
       isWithin(check.directory, step.directory ?? '') ||
       isWithin(step.directory ?? '', check.directory),
   );
-  const hasServices = ({ job }: T): boolean => job.services.length > 0;
-  const lines = ({ step }: T): string[] => [step.step.run, ...step.programs.commands];
+  const hasServices = ({ job }: Lender): boolean => job.services.length > 0;
+  const lines = ({ step }: Lender): string[] => [step.step.run, ...step.programs.commands];
   const same = nearby.filter((lender) =>
     lines(lender).some((line) => asProgram(line) === asProgram(check.command)),
   );
@@ -259,7 +261,8 @@ function findLender<T extends { step: SortedStep; job: work.CheckJob }>(
     (lender) => hasServices(lender) && lender.step.programs.kind === 'tests',
   );
   const similar = tests.find((lender) => ecosystem?.test(lines(lender).join('\n')) ?? true);
-  return similar ?? (isListed ? (tests[0] ?? all.findLast(hasServices)) : undefined);
+  if (similar !== undefined || !isListed) return similar;
+  return tests[0] ?? all.findLast(hasServices);
 }
 
 function lend(
@@ -283,9 +286,12 @@ function lend(
     env: job.env,
     before: isIsolated ? before : [],
   };
-  const lacks =
-    isIsolated || before.length === 0
-      ? job.lacks
-      : `the step ${truncate(before[0]!.command, 200)} (needs the full sandbox)`;
-  return lacks === undefined || isListed ? lent : { ...lent, lacks };
+  if (isListed) return lent;
+
+  const [first] = before;
+  if (!isIsolated && first !== undefined) {
+    const lacks = `the step ${truncate(first.command, 200)} (needs the full sandbox)`;
+    return { ...lent, lacks };
+  }
+  return job.lacks === undefined ? lent : { ...lent, lacks: job.lacks };
 }

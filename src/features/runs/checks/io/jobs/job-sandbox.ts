@@ -125,11 +125,10 @@ class Session {
 
   start(exec: Exec, job: work.CheckJob, root: string, isInspected: boolean): void {
     const { sandbox, signal } = this.#options;
-    const readable = [
-      ...(sandbox?.readable ?? []),
-      this.inbox,
-      ...(isInspected ? [dirname(process.execPath)] : []),
-    ];
+    const readable = [...(sandbox?.readable ?? []), this.inbox];
+    if (isInspected) readable.push(dirname(process.execPath));
+    const signals = signal ? [this.#stop.signal, signal] : [this.#stop.signal];
+
     const loop = `skein_step=0
 while :; do
   until [ -e ${quoted(this.inbox)}/$skein_step ]; do sleep 0.01; done
@@ -137,6 +136,7 @@ while :; do
   skein_end="${this.#marker} $?"; echo "$skein_end"; echo "$skein_end" >&2
   skein_step=$((skein_step + 1))
 done`;
+
     const withServices = withJob(exec, job, {
       root,
       archives: this.inbox,
@@ -147,8 +147,8 @@ done`;
       timeoutMs: LIFETIME_MS,
       keepBytes: 4096,
       outputBytesMax: OUTPUT_BYTES_MAX,
-      ...(sandbox && { sandbox: { ...sandbox, readable } }),
-      signal: AbortSignal.any([this.#stop.signal, ...(signal ? [signal] : [])]),
+      sandbox: sandbox && { ...sandbox, readable },
+      signal: AbortSignal.any(signals),
       onStdout: (chunk) => this.#stdout.push(chunk),
       onStderr: (chunk) => this.#stderr.push(chunk),
     }).finally(() => {
@@ -169,14 +169,11 @@ done`;
       this.#stop.abort();
     };
     const limits = { keepBytes, outputBytesMax, onExcess: () => exceed('output-limit') };
-    const streams = [this.#stdout.next(limits), this.#stderr.next(limits)] as const;
+    const stdout = this.#stdout.next(limits);
+    const stderr = this.#stderr.next(limits);
 
-    const base = this.#options.env;
     const script = [
-      ...Object.keys(base).flatMap((name) => (name in env ? [] : `unset ${name}`)),
-      ...Object.entries(env).flatMap(([name, value]) =>
-        value === base[name] || name === 'PORT' ? [] : exportLine(name, value, base),
-      ),
+      ...environmentChanges(this.#options.env, env),
       `cd ${quoted(cwd)} && exec ${argv.map(quoted).join(' ')}`,
     ];
     const file = join(this.inbox, String(this.#count++));
@@ -184,22 +181,20 @@ done`;
     await rename(`${file}.new`, file);
 
     const cancelTimer = afterAwake(timeoutMs, () => exceed('timed-out'));
-    const finished = Promise.all(streams.map(({ exitCode }) => exitCode)).then(
-      ([exitCode]) =>
-        ({ ended: 'exit', exitCode: exitCode!, signalName: null, error: '' }) as const,
+    const finished = Promise.all([stdout.exitCode, stderr.exitCode]).then(
+      ([exitCode]) => ({ ended: 'exit', exitCode, signalName: null, error: '' }) as const,
     );
     const outcome = await Promise.race([finished, this.#ended]).finally(cancelTimer);
     // A limit ends the whole sandbox, even if its marker arrives first.
     if (exceeded !== undefined) await this.#ended;
-    const [stdout, stderr] = streams;
+
+    const ending =
+      exceeded === undefined ? outcome : { ...outcome, ended: exceeded, exitCode: null };
+    const hasStarted = outcome.ended !== 'not-started';
     return {
-      ...outcome,
-      ...(exceeded && { ended: exceeded, exitCode: null }),
+      ...ending,
       stdout: this.#stdout.take(stdout.output),
-      stderr:
-        outcome.ended === 'not-started'
-          ? Buffer.from(outcome.error)
-          : this.#stderr.take(stderr.output),
+      stderr: hasStarted ? this.#stderr.take(stderr.output) : Buffer.from(outcome.error),
       truncated: stdout.output.truncated || stderr.output.truncated,
       durationMs: Math.round(performance.now() - started),
     };
@@ -212,9 +207,17 @@ done`;
   }
 }
 
-/** The sandbox has added the services' programs to the end of its PATH. */
-function exportLine(name: string, value: string, base: ExecOptions['env']): string {
-  return `export ${name}=${quoted(value)}${name === 'PATH' ? `"\${PATH#${quoted(base.PATH ?? '')}}"` : ''}`;
+/** The shell lines that turn the environment `base` into `env`. */
+function environmentChanges(base: ExecOptions['env'], env: ExecOptions['env']): string[] {
+  const removed = Object.keys(base).filter((name) => !(name in env));
+  const lines = removed.map((name) => `unset ${name}`);
+  for (const [name, value] of Object.entries(env)) {
+    if (value === base[name] || name === 'PORT') continue;
+    // The sandbox has added the services' programs to the end of its PATH.
+    const added = name === 'PATH' ? `"\${PATH#${quoted(base.PATH ?? '')}}"` : '';
+    lines.push(`export ${name}=${quoted(value)}${added}`);
+  }
+  return lines;
 }
 
 interface StreamLimits {
@@ -247,6 +250,7 @@ class MarkedStream {
   push(chunk: Buffer): void {
     const current = this.#current;
     if (current === undefined) return;
+
     const bytes = Buffer.concat([this.#pending, chunk]);
     const at = bytes.indexOf(this.#marker);
     // A marker may be divided between two chunks.
@@ -255,9 +259,9 @@ class MarkedStream {
     this.#pending = bytes.subarray(end);
     if (current.output.total > current.limits.outputBytesMax) current.limits.onExcess();
 
-    const [, exitCode] =
-      (at < 0 ? null : /^ (\d+)\n/.exec(this.#pending.toString('latin1', this.#marker.length))) ??
-      [];
+    if (at < 0) return;
+    const afterMarker = this.#pending.toString('latin1', this.#marker.length);
+    const exitCode = /^ (\d+)\n/.exec(afterMarker)?.[1];
     if (exitCode === undefined) return;
     this.#pending = Buffer.alloc(0);
     this.#current = undefined;

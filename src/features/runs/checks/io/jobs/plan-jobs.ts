@@ -55,6 +55,7 @@ export const OWN_ENVIRONMENTS = 'installs environments of its own, which needs t
 export const NOT_LISTED = 'the listed checks replace it';
 /** Such a variable may be the program of a later step. */
 const EXPORTED_WORD = /^echo "?(\w+)=([\w-]+)"? *>> *"?\$GITHUB_ENV/gm;
+const CREATES_ENVIRONMENTS = /^(?:tox|nox|hatch (?:run|test)|cibuildwheel)\b/;
 const ONLY_DEPLOYS = 'runs only after a merge, with secrets, and has no tests or linters';
 const NEEDS_SANDBOX = 'needs the full sandbox';
 const NO_PROGRAMS: StepPrograms = {
@@ -75,18 +76,11 @@ export async function sortJobs(site: JobSite): Promise<SortedJob[]> {
     const steps = job.skip === undefined ? await sortSteps(job, site) : [];
     const isUsed = steps.some(({ fate }) => fate === 'runs');
     const services = await provideServices(isUsed ? job : { ...job, services: [] }, site);
+
     // Its steps would wait for servers that the secrets name, and then judge nothing.
-    const deploys =
-      job.isPrivileged === true &&
-      isUsed &&
-      steps.every(
-        ({ programs }) =>
-          programs === NO_PROGRAMS || programs.kind === 'build' || programs.onlyInstalls,
-      );
-    const obstacle =
-      job.skip ??
-      (deploys ? ONLY_DEPLOYS : services.obstacle) ??
-      (site.isIsolated || !isUsed ? undefined : NEEDS_SANDBOX);
+    const deploys = job.isPrivileged === true && isUsed && steps.every(onlyPrepares);
+    let obstacle = job.skip ?? (deploys ? ONLY_DEPLOYS : services.obstacle);
+    if (isUsed && !site.isIsolated) obstacle ??= NEEDS_SANDBOX;
     const isReplaced = site.isListed && (job.file !== 'skein.yaml' || job.skip !== undefined);
     jobs.push({ job, services, steps, obstacle: isReplaced ? NOT_LISTED : obstacle });
   }
@@ -101,17 +95,18 @@ export async function sortJobs(site: JobSite): Promise<SortedJob[]> {
     const unwritten = kept.filter(
       ({ job, steps }) => job.file !== 'skein.yaml' && steps.some(({ fate }) => fate === 'runs'),
     );
-    site.notes.push(
-      ...unwritten.map(
-        ({ job }) => `CI's job ${job.name} is not in skein.yaml, so it runs as CI defines it`,
-      ),
-    );
+    for (const { job } of unwritten) {
+      site.notes.push(`CI's job ${job.name} is not in skein.yaml, so it runs as CI defines it`);
+    }
   }
   return ordered;
 }
 
 const hasTests = ({ steps }: SortedJob): boolean =>
   steps.some(({ programs }) => programs.kind === 'tests');
+
+const onlyPrepares = ({ programs }: SortedStep): boolean =>
+  programs === NO_PROGRAMS || programs.kind === 'build' || programs.onlyInstalls;
 
 async function sortSteps(job: TranslatedJob, { tree, packages }: JobSite): Promise<SortedStep[]> {
   const sorted: SortedStep[] = [];
@@ -120,14 +115,12 @@ async function sortSteps(job: TranslatedJob, { tree, packages }: JobSite): Promi
   for (const given of job.steps) {
     const name = checkLabel(given.directory ?? '', stepName(given));
     const env = { ...job.env, ...exported, ...given.env };
-    for (const [, variable, value] of given.run.matchAll(EXPORTED_WORD)) {
-      exported[variable!] = value!;
+    for (const [, variable = '', value = ''] of given.run.matchAll(EXPORTED_WORD)) {
+      exported[variable] = value;
     }
-    const written = await readStepPrograms(
-      { ...given, run: expandVariables(given.run, env) },
-      packages,
-      tree,
-    );
+
+    const expanded = { ...given, run: expandVariables(given.run, env) };
+    const written = await readStepPrograms(expanded, packages, tree);
     sorted.push(...lockFileSteps(given, written, tree));
     const tox = await toxScript(given, env, tree);
     const step = tox === null ? given : { ...given, run: tox };
@@ -135,24 +128,24 @@ async function sortSteps(job: TranslatedJob, { tree, packages }: JobSite): Promi
 
     // Later steps may use what a container provides. Earlier ones cannot, so they still run.
     isAfterDocker ||= needsDocker(programs);
-    const createsEnvironments = programs.commands.some((line) =>
-      /^(?:tox|nox|hatch (?:run|test)|cibuildwheel)\b/.test(asProgram(line)),
-    );
-    const reason =
-      (isAfterDocker && NEEDS_DOCKER) || (createsEnvironments && OWN_ENVIRONMENTS) || step.skip;
-    if (step.run !== '' && (programs.onlyInstalls || programs.onlyPrints)) {
-      sorted.push({ name, step, programs, fate: 'setup', reason: '' });
-    } else {
-      sorted.push({
-        name,
-        step,
-        programs,
-        fate: reason === undefined ? 'runs' : 'left-out',
-        reason: reason ?? '',
-      });
-    }
+    const outcome = decideFate(step, programs, isAfterDocker);
+    sorted.push({ name, step, programs, ...outcome });
   }
   return sorted;
+}
+
+function decideFate(
+  step: work.JobStep,
+  { commands, onlyInstalls, onlyPrints }: StepPrograms,
+  isAfterDocker: boolean,
+): Pick<SortedStep, 'fate' | 'reason'> {
+  if (step.run !== '' && (onlyInstalls || onlyPrints)) return { fate: 'setup', reason: '' };
+  if (isAfterDocker) return { fate: 'left-out', reason: NEEDS_DOCKER };
+  if (commands.some((line) => CREATES_ENVIRONMENTS.test(asProgram(line)))) {
+    return { fate: 'left-out', reason: OWN_ENVIRONMENTS };
+  }
+  if (step.skip !== undefined) return { fate: 'left-out', reason: step.skip };
+  return { fate: 'runs', reason: '' };
 }
 
 /** Returns a step for each install that CI would refuse with an outdated lock file. */
@@ -161,27 +154,21 @@ function lockFileSteps(
   { commands }: StepPrograms,
   { treeFiles }: Tree,
 ): SortedStep[] {
-  return commands.flatMap((line) => {
+  return commands.flatMap((line): SortedStep[] => {
     const [option = '', place = ''] =
       / (?:-C|--(?:prefix|dir|cwd|directory|project))[ =](\S+)/.exec(line) ?? [];
     const install = line.replace(option, '');
-    const found = lockChecks(install).flatMap(({ file, command }): SortedStep[] => {
+
+    for (const { file, command } of lockChecks(install)) {
       const directory = directoryAndAncestors(joinInside(start, place) ?? start).find((above) =>
         treeFiles.includes(pathInDirectory(above, file)),
       );
-      if (directory === undefined) return [];
+      if (directory === undefined) continue;
       const name = checkLabel(directory, `lock file of ${install.split(' ')[0]}`);
-      return [
-        {
-          name,
-          step: { run: command, directory },
-          programs: NO_PROGRAMS,
-          fate: 'runs',
-          reason: '',
-        },
-      ];
-    });
-    return found.slice(0, 1);
+      const step = { run: command, directory };
+      return [{ name, step, programs: NO_PROGRAMS, fate: 'runs', reason: '' }];
+    }
+    return [];
   });
 }
 
@@ -197,9 +184,9 @@ function withInputs(sorted: SortedJob, all: readonly SortedJob[]): SortedJob {
     .flatMap(({ job, steps }) =>
       steps
         .filter(({ fate, programs }) => fate === 'runs' && programs.kind === 'build')
-        .map((each) => ({
-          ...each,
-          step: { ...each.step, env: { ...job.env, ...each.step.env } },
+        .map((build) => ({
+          ...build,
+          step: { ...build.step, env: { ...job.env, ...build.step.env } },
         })),
     );
   return hasTests(sorted) ? { ...sorted, steps: [...builds, ...sorted.steps] } : sorted;
@@ -214,7 +201,8 @@ function markRepetitions(jobs: readonly SortedJob[]): void {
   for (const { job, services, steps } of jobs) {
     const running = steps.filter(({ fate }) => fate === 'runs');
     const earlier: string[] = [];
-    const keys = running.map(({ step, programs }) => {
+    const keyed = running.map((sorted) => {
+      const { step, programs } = sorted;
       const own = canonicalJson([step.run, step.directory ?? '', step.shell ?? '']);
       const conditions = [
         { ...job.env, ...step.env },
@@ -223,14 +211,18 @@ function markRepetitions(jobs: readonly SortedJob[]): void {
       ];
       const key = programs === NO_PROGRAMS ? own : own + canonicalJson(conditions);
       if (programs.kind === 'build') earlier.push(own);
-      return key;
+      return { step: sorted, key };
     });
 
-    const lastNew = keys.findLastIndex((key) => !seen.has(key));
-    for (const [at, step] of running.entries()) {
-      const original = seen.get(keys[at]!);
-      if (original === undefined) seen.set(keys[at]!, job.name);
-      if (original === undefined || (step.programs.kind === 'build' && at < lastNew)) continue;
+    const lastNew = keyed.findLastIndex(({ key }) => !seen.has(key));
+    for (const [at, { step, key }] of keyed.entries()) {
+      const original = seen.get(key);
+      if (original === undefined) {
+        seen.set(key, job.name);
+        continue;
+      }
+      const isNeededLater = step.programs.kind === 'build' && at < lastNew;
+      if (isNeededLater) continue;
       step.fate = 'same';
       step.reason = `runs in the job ${original}`;
     }

@@ -40,6 +40,9 @@ const VISITS_PACKAGES =
 const PRINTS =
   /^(?:echo|printf|date|pwd|env|printenv|true|:)(?: |$)|^\S+ (?:--version|-[vV]|version|env)$/;
 const NO_PROGRAM = /^(?:cd|set|export)(?: |$)/;
+const HARMLESS_TARGET = /^(?:\/dev\/null|\d|\$\{?GITHUB_STEP_SUMMARY\}?)$/;
+const TAKES_TASK_NAMES =
+  /^(?:make|just|task|rake|mage|composer|poe|invoke|deno|npm|pnpm|yarn|bun|\$.*)$/;
 const CALLS_MAX = 200;
 
 export async function readStepPrograms(
@@ -54,19 +57,13 @@ export async function readStepPrograms(
     let directory = start;
     for (const line of simpleCommands(script).lines) {
       const argv = programArgs(withoutLauncher(programArgs(line).map(shellWord).join(' ')));
-      if (argv[0] === 'cd') {
-        directory = posix.join(directory, argv[1] ?? '', '.').replace(/^\.$/, '');
-      }
+      if (argv[0] === 'cd') directory = enterDirectory(directory, argv[1]);
+
       const calls = isInstall(line) ? [] : await findCalls(argv, directory, packages, tree);
-      if (calls.length === 0 && !NO_PROGRAM.test(line)) commands.push(line);
-      // A task of a runner whose file is not read, such as `just test`.
-      if (
-        calls.length === 0 &&
-        !PRINTS.test(line) &&
-        argv[0] !== 'test' &&
-        !NO_PROGRAM.test(line)
-      ) {
-        names.push(...taskNames(argv));
+      if (calls.length === 0 && !NO_PROGRAM.test(line)) {
+        commands.push(line);
+        // A task of a runner whose file is not read, such as `just test`.
+        if (!PRINTS.test(line) && argv[0] !== 'test') names.push(...taskNames(argv));
       }
       for (const call of calls) {
         const key = `${call.directory}\0${call.script}`;
@@ -77,14 +74,16 @@ export async function readStepPrograms(
       }
     }
   };
+
   const isShell = /^(?:ba|z|da)?sh\b/.test(step.shell ?? 'sh');
   if (isShell) await visit(step.run, step.directory ?? '');
 
-  const own = isShell ? simpleCommands(step.run) : { lines: [], hasEffects: true };
   const working = commands.filter((line) => !PRINTS.test(line) && !isInstall(line)).map(asProgram);
   const hasRunner = working.some((line) => isTestRunner(line));
   const areLinters = working.length > 0 && working.every(isLinter);
   const isTests = hasRunner || (!areLinters && names.some((name) => NAMED_TEST.test(name)));
+
+  const own = isShell ? simpleCommands(step.run) : { lines: [], hasEffects: true };
   const isIdle =
     !own.hasEffects &&
     own.lines.every((line) => PRINTS.test(line) || NO_PROGRAM.test(line) || isInstall(line));
@@ -125,13 +124,11 @@ function simpleCommands(script: string): { lines: string[]; hasEffects: boolean 
   const parsed = parse(script);
   const lines: string[] = [];
   let hasEffects = parsed.errors !== undefined;
+  // The replacer visits every node of the syntax tree.
   JSON.stringify(
     parsed,
     (_, node: { type?: string; operator?: string; target?: { value: string } } | null) => {
-      if (
-        node?.type === 'Redirect' &&
-        !/^(?:\/dev\/null|\d|\$\{?GITHUB_STEP_SUMMARY\}?)$/.test(node.target?.value ?? '')
-      ) {
+      if (node?.type === 'Redirect' && !HARMLESS_TARGET.test(node.target?.value ?? '')) {
         hasEffects = true;
       }
       if (node?.type !== 'Command') return node;
@@ -158,43 +155,35 @@ async function findCalls(
 ): Promise<Call[]> {
   const [program = '', ...rest] = argv;
   if (TASK_RUNNER.test(program)) {
+    if (program === 'node' && rest[0] !== '--run') return [];
     const isEverywhere = VISITS_PACKAGES.test(argv.join(' '));
-    const words = rest
-      .slice(0, rest.includes('--') ? rest.indexOf('--') : undefined)
-      .flatMap((word) => word.split(/[=,]|^npm:/));
+    const ownArgs = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest;
+    const words = ownArgs.flatMap((word) => word.split(/[=,]|^npm:/));
     return packages
-      .filter(
-        (pkg) =>
-          (isEverywhere || pkg.directory === directory) &&
-          (program !== 'node' || rest[0] === '--run'),
-      )
+      .filter((pkg) => isEverywhere || pkg.directory === directory)
       .flatMap((pkg) => scriptCalls(pkg, words));
   }
 
   if (program === 'make') {
-    const place = posix
-      .join(directory, rest.includes('-C') ? (rest[rest.indexOf('-C') + 1] ?? '') : '', '.')
-      .replace(/^\.$/, '');
+    const entered = rest.includes('-C') ? rest[rest.indexOf('-C') + 1] : undefined;
+    const place = enterDirectory(directory, entered);
     const makefile = (await tree.readFile(posix.join(place, 'Makefile'))) ?? '';
-    return makeRecipes(makefile, taskNames(argv)).map(([name, script]) => ({
-      name,
-      script,
-      directory: place,
-    }));
+    const recipes = makeRecipes(makefile, taskNames(argv));
+    return recipes.map(([name, script]) => ({ name, script, directory: place }));
   }
 
-  const file = /^(?:(?:ba)?sh|source|\.)$/.test(program)
-    ? rest.find((word) => !word.startsWith('-'))
-    : program;
-  const text =
-    file?.includes('/') === true || file?.endsWith('.sh') === true
-      ? await tree.readFile(posix.join(directory, file))
-      : null;
-  const isShell =
-    text !== null &&
-    (/^#!.*sh\b/.test(text) || file!.endsWith('.sh')) &&
-    !/(?:mvn|gradle)w$/.test(file!);
-  return isShell ? [{ name: posix.basename(file!), script: text, directory }] : [];
+  const isInterpreter = /^(?:(?:ba)?sh|source|\.)$/.test(program);
+  const file = isInterpreter ? rest.find((word) => !word.startsWith('-')) : program;
+  if (file === undefined || !(file.includes('/') || file.endsWith('.sh'))) return [];
+  const script = await tree.readFile(posix.join(directory, file));
+  if (script === null || /(?:mvn|gradle)w$/.test(file)) return [];
+  const isShell = /^#!.*sh\b/.test(script) || file.endsWith('.sh');
+  return isShell ? [{ name: posix.basename(file), script, directory }] : [];
+}
+
+/** The root of the repository is ''. */
+function enterDirectory(from: string, path = ''): string {
+  return posix.join(from, path, '.').replace(/^\.$/, '');
 }
 
 /** A word may be a pattern such as `lint:*`. */
@@ -205,18 +194,13 @@ function scriptCalls({ scripts, directory }: Package, words: readonly string[]):
     );
   return Object.keys(scripts)
     .filter(isCalled)
-    .flatMap((name) =>
-      [`pre${name}`, name, `post${name}`].filter((each) => Object.hasOwn(scripts, each)),
-    )
+    .flatMap((name) => [`pre${name}`, name, `post${name}`])
+    .filter((name) => Object.hasOwn(scripts, name))
     .map((name) => ({ name, script: scripts[name]!, directory }));
 }
 
 function taskNames([program = '', ...rest]: readonly string[]): string[] {
-  if (
-    !/^(?:make|just|task|rake|mage|composer|poe|invoke|deno|npm|pnpm|yarn|bun|\$.*)$/.test(program)
-  ) {
-    return [];
-  }
+  if (!TAKES_TASK_NAMES.test(program)) return [];
   return rest.filter((word) => /^[a-z][\w:./-]*$/i.test(word));
 }
 
@@ -228,14 +212,16 @@ function makeRecipes(
   makefile: string,
   targets: readonly string[],
 ): [target: string, recipe: string][] {
-  const variables = new Map(
-    [...makefile.matchAll(/^(\w+) *[:?]?= *(.*)/gm)].map(([, name, value]) => [name!, value!]),
-  );
+  const assignments = [...makefile.matchAll(/^(\w+) *[:?]?= *(.*)/gm)];
+  const variables = new Map(assignments.map(([, name, value]) => [name, value]));
   variables.set('MAKE', 'make');
   const rules = [...makefile.matchAll(/^([^\s:=#][^:=#\n]*):(?!=)(.*)((?:\n\t.*)*)/gm)];
-  const wanted = new Set(
-    targets.length > 0 ? targets : /^\w[^\s:=]*(?=[^:=\n]*:(?!=))/m.exec(makefile)?.slice(0, 1),
-  );
+  const wanted = new Set(targets);
+  if (wanted.size === 0) {
+    const defaultTarget = /^\w[^\s:=]*(?=[^:=\n]*:(?!=))/m.exec(makefile)?.[0];
+    if (defaultTarget !== undefined) wanted.add(defaultTarget);
+  }
+
   const found: [string, string][] = [];
   for (const target of wanted) {
     for (const [, names = '', needs = '', recipe = ''] of rules) {
@@ -244,7 +230,8 @@ function makeRecipes(
         name ? (variables.get(name) ?? '') : '$',
       );
       found.push([target, expanded.replaceAll(/^\t[@+-]*/gm, '')]);
-      for (const need of needs.split('#')[0]!.match(/\S+/g) ?? []) wanted.add(need);
+      const [withoutComment = ''] = needs.split('#');
+      for (const need of withoutComment.match(/\S+/g) ?? []) wanted.add(need);
     }
   }
   return found;

@@ -26,6 +26,7 @@ type Table = Readonly<Record<string, unknown>>;
 
 /** URI bases can refer to each other. A longer chain is treated as a cycle. */
 const BASES_MAX = 32;
+const ABSOLUTE_URI = /^(?:\/|[a-z][a-z\d+.-]*:\/)/i;
 
 /**
  * Returns the results of all runs in the log. Relative locations are resolved against `directory`,
@@ -44,19 +45,7 @@ export function readSarif(text: string, directory: string): SarifResult[] {
 
 function readRun(run: Table, directory: string): SarifResult[] {
   const tool = string(table(table(run.tool).driver).name) ?? 'the scanner';
-  for (const invocation of tables(run.invocations)) {
-    // Sections 3.20.21 and 3.20.22: a notification with level `error` means that the run failed.
-    const notifications = [
-      ...tables(invocation.toolExecutionNotifications),
-      ...tables(invocation.toolConfigurationNotifications),
-    ];
-    const error = notifications.find(({ level }) => level === 'error');
-    if (error === undefined && invocation.executionSuccessful !== false) continue;
-    const why =
-      string(table((error ?? notifications[0])?.message).text) ??
-      string(invocation.exitCodeDescription);
-    throw new Error(`${tool} reports that it failed${why === undefined ? '' : `: ${why}`}`);
-  }
+  for (const invocation of tables(run.invocations)) throwIfFailed(invocation, tool);
 
   // Section 3.14.23: an absent `results`, as opposed to an empty list, means that the analysis did
   // not start.
@@ -72,10 +61,9 @@ function readRun(run: Table, directory: string): SarifResult[] {
     if (result.baselineState === 'absent') return [];
 
     const { id, rule, component } = rules.find(result);
-    const level =
-      result.level ??
-      ((result.kind ?? 'fail') === 'fail' ? defaultLevel(run, result, id, rule) : 'none');
-    const known = SARIF_LEVELS.find((each) => each === level);
+    const isFailure = (result.kind ?? 'fail') === 'fail';
+    const level = result.level ?? (isFailure ? defaultLevel(run, result, id, rule) : 'none');
+    const known = SARIF_LEVELS.find((name) => name === level);
     if (known === undefined) {
       throw new Error(`result ${at} of ${tool} has the unknown level ${JSON.stringify(level)}`);
     }
@@ -83,17 +71,13 @@ function readRun(run: Table, directory: string): SarifResult[] {
 
     const location = table(tables(result.locations)[0]?.physicalLocation);
     const { startLine } = table(location.region);
+    const hasLine =
+      typeof startLine === 'number' && Number.isSafeInteger(startLine) && startLine > 0;
+    const artifact = table(location.artifactLocation ?? result.analysisTarget);
     return [
       {
-        path: resolveLocation(
-          table(location.artifactLocation ?? result.analysisTarget),
-          run,
-          directory,
-        ),
-        line:
-          typeof startLine === 'number' && Number.isSafeInteger(startLine) && startLine > 0
-            ? startLine
-            : 0,
+        path: resolveLocation(artifact, run, directory),
+        line: hasLine ? startLine : 0,
         level: known,
         rule: id,
         message: formatMessage(table(result.message), rule, component),
@@ -101,6 +85,21 @@ function readRun(run: Table, directory: string): SarifResult[] {
       },
     ];
   });
+}
+
+/** Sections 3.20.21 and 3.20.22: a notification with level `error` means that the run failed. */
+function throwIfFailed(invocation: Table, tool: string): void {
+  const notifications = [
+    ...tables(invocation.toolExecutionNotifications),
+    ...tables(invocation.toolConfigurationNotifications),
+  ];
+  const error = notifications.find(({ level }) => level === 'error');
+  if (error === undefined && invocation.executionSuccessful !== false) return;
+
+  const notification = error ?? notifications[0];
+  const why = string(table(notification?.message).text) ?? string(invocation.exitCodeDescription);
+  const detail = why === undefined ? '' : `: ${why}`;
+  throw new Error(`${tool} reports that it failed${detail}`);
 }
 
 /**
@@ -127,13 +126,18 @@ class Rules {
     const { index, guid } = table(reference.toolComponent);
     const named =
       element(this.#extensions, index) ??
-      this.#extensions.find((each) => guid !== undefined && each.guid === guid);
-    const indexed = element((named ?? this.#driver).rules, result.ruleIndex ?? reference.index);
+      this.#extensions.find((extension) => guid !== undefined && extension.guid === guid);
+
+    const owner = named ?? this.#driver;
+    const indexed = element(owner.rules, result.ruleIndex ?? reference.index);
+    if (indexed !== undefined) {
+      return { id: id ?? string(indexed.id) ?? '', rule: indexed, component: owner };
+    }
+
     // Section 3.27.5: a result's id may have one more path component than its rule's id.
-    const [rule = {}, component = this.#driver] =
-      indexed === undefined
-        ? (this.#byId.get(id ?? '') ?? this.#byId.get(id?.replace(/\/[^/]*$/, '') ?? '') ?? [])
-        : [indexed, named];
+    const parentId = id?.replace(/\/[^/]*$/, '');
+    const found = this.#byId.get(id ?? '') ?? this.#byId.get(parentId ?? '');
+    const [rule, component] = found ?? [{}, this.#driver];
     return { id: id ?? string(rule.id) ?? '', rule, component };
   }
 }
@@ -141,15 +145,12 @@ class Rules {
 /** Returns the level of a result that does not specify one (section 3.27.10). */
 function defaultLevel(run: Table, result: Table, id: string, rule: Table): unknown {
   const invocations = tables(run.invocations);
-  const invocation = element(
-    invocations,
-    table(result.provenance).invocationIndex ?? (invocations.length === 1 ? 0 : -1),
-  );
+  const defaultIndex = invocations.length === 1 ? 0 : -1;
+  const invocation = element(invocations, table(result.provenance).invocationIndex ?? defaultIndex);
   const override = tables(invocation?.ruleConfigurationOverrides).find(({ descriptor }) => {
     const { id: named, index } = table(descriptor);
-    return named === undefined
-      ? element(table(table(run.tool).driver).rules, index) === rule
-      : named === (rule.id ?? id);
+    if (named !== undefined) return named === (rule.id ?? id);
+    return element(table(table(run.tool).driver).rules, index) === rule;
   });
   return (
     table(override?.configuration).level ?? table(rule.defaultConfiguration).level ?? 'warning'
@@ -174,10 +175,11 @@ function formatMessage(message: Table, rule: Table, component: Table): string {
     string(stored.text) ??
     string(message.markdown) ??
     string(table(rule.shortDescription).text);
+
   const values = message.arguments;
   if (text === undefined || !Array.isArray(values)) return text ?? id;
   return text.replaceAll(/\{\{|\}\}|\{(\d+)\}/g, (whole, at?: string) =>
-    at === undefined ? whole[0]! : (string(values[Number(at)]) ?? whole),
+    at === undefined ? whole.charAt(0) : (string(values[Number(at)]) ?? whole),
   );
 }
 
@@ -186,15 +188,14 @@ function formatMessage(message: Table, rule: Table, component: Table): string {
  * `%SRCROOT%`, is taken to be `directory`.
  */
 function resolveLocation(artifact: Table, run: Table, directory: string): string {
-  let location =
-    artifact.uri === undefined ? table(element(run.artifacts, artifact.index)?.location) : artifact;
+  let location = artifact;
+  if (artifact.uri === undefined) {
+    location = table(element(run.artifacts, artifact.index)?.location);
+  }
   let uri = string(location.uri);
   if (uri === undefined) return '';
-  for (
-    let depth = 0;
-    !/^(?:\/|[a-z][a-z\d+.-]*:\/)/i.test(uri) && location.uriBaseId !== undefined;
-    depth++
-  ) {
+
+  for (let depth = 0; !ABSOLUTE_URI.test(uri) && location.uriBaseId !== undefined; depth++) {
     if (depth === BASES_MAX) {
       throw new Error(`its URI base ${String(string(artifact.uriBaseId))} refers to itself`);
     }
@@ -202,6 +203,7 @@ function resolveLocation(artifact: Table, run: Table, directory: string): string
     const base = string(location.uri) ?? '';
     uri = base === '' || base.endsWith('/') ? base + uri : `${base}/${uri}`;
   }
+
   const path = decodePercent(uri.replace(/^file:(?:\/\/(?:localhost)?(?=\/))?/i, ''));
   return /^[a-z][a-z\d+.-]*:\//i.test(path) ? path : posix.resolve(directory, path);
 }

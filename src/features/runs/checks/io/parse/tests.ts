@@ -45,6 +45,7 @@ export function readTests(text: string): TestReport {
     }
     if (found.counts !== null) counts = sum(counts, found.counts);
   }
+
   if (named.length > TESTS_MAX) return { tests: null, counts };
   const tests = named.length === 0 ? null : withUniqueNames(named);
   // If the runner named only some tests, such as the failures, the list is incomplete, so use only
@@ -72,25 +73,23 @@ export function readSections(text: string, splitsTap: boolean): Section[] {
   const sections: Section[] = [];
   for (const [source, all] of splitByPackage(withoutCtestOutput(lines(text)))) {
     for (const [runner, reader] of Object.entries(READERS)) {
-      const parts =
-        reader === tap && splitsTap
-          ? all
-              .join('\n')
-              .split(/^(?=TAP version \d+$)/m)
-              .map(lines)
-          : [all];
+      const parts = reader === tap && splitsTap ? splitTapDocuments(all) : [all];
       for (const part of parts) {
         if (part.some(reader.knows)) sections.push({ source, runner, ...reader.read(part) });
       }
     }
   }
+
   // Other runners show unittest's output when a test starts it, so it counts only on its own.
-  const named = sections.some((found) => found.named.length > 0 || found.counts !== null)
-    ? []
-    : readUnittest(lines(text));
-  return named.length === 0
-    ? sections
-    : [{ source: '', runner: 'unittest', named, counts: countResults(named) }];
+  if (sections.some((found) => found.named.length > 0 || found.counts !== null)) return sections;
+  const named = readUnittest(lines(text));
+  if (named.length === 0) return sections;
+  return [{ source: '', runner: 'unittest', named, counts: countResults(named) }];
+}
+
+function splitTapDocuments(all: readonly string[]): (readonly string[])[] {
+  const documents = all.join('\n').split(/^(?=TAP version \d+$)/m);
+  return documents.map(lines);
 }
 
 /**
@@ -109,8 +108,9 @@ function splitByPackage(all: readonly string[]): Map<string, readonly string[]> 
   for (const line of all) {
     const [prefix, source] = PACKAGE_PREFIX.exec(line) ?? [];
     if (prefix === undefined || source === undefined) continue;
-    if (!sources.has(source)) sources.set(source, []);
-    sources.get(source)!.push(line.slice(prefix.length));
+    const own = sources.get(source) ?? [];
+    own.push(line.slice(prefix.length));
+    sources.set(source, own);
   }
   return sources;
 }
@@ -149,25 +149,42 @@ export function shortenName(name: string): string {
 }
 
 export function sum(a: Counts | null, b: Counts): Counts {
-  return a === null
-    ? b
-    : { passed: a.passed + b.passed, failed: a.failed + b.failed, skipped: a.skipped + b.skipped };
+  if (a === null) return b;
+  return {
+    passed: a.passed + b.passed,
+    failed: a.failed + b.failed,
+    skipped: a.skipped + b.skipped,
+  };
 }
+
+const COUNT_OF_STATE = { pass: 'passed', fail: 'failed', skip: 'skipped' } as const;
 
 export function countResults(named: readonly NamedResult[]): Counts {
   const counts = { passed: 0, failed: 0, skipped: 0 };
-  for (const [, state] of named) {
-    counts[state === 'pass' ? 'passed' : state === 'fail' ? 'failed' : 'skipped'] += 1;
-  }
+  for (const [, state] of named) counts[COUNT_OF_STATE[state]] += 1;
   return counts;
 }
 
+/** The words and signs with which the runners report a test that passed or failed. */
+const PASS_MARK = /^(?:✔|✓|ok|pass|passed|passing|PASS|PASSED|XPASS)$/;
+const FAIL_MARK = /^(?:✖|✕|×|✗|✘|\d+\)|not ok|fail|failed|failing|cancelled|FAIL|FAILED|ERROR)$/;
+
+/** `mark` is what a reader has recognised as a result. Any other than those above means a skip. */
+function stateOfMark(mark: string): work.TestState {
+  if (PASS_MARK.test(mark)) return 'pass';
+  return FAIL_MARK.test(mark) ? 'fail' : 'skip';
+}
+
+function addTotal(counts: Record<keyof Counts, number>, mark: string, total: string): void {
+  counts[COUNT_OF_STATE[stateOfMark(mark)]] += Number(total);
+}
+
 /** Parses summaries such as `3 passed | 1 failed`, taking the number before each known word. */
-function tally(line: string, words: Readonly<Record<string, keyof Counts>>): Counts {
+function tally(line: string): Counts {
   const counts = { passed: 0, failed: 0, skipped: 0 };
-  for (const match of line.matchAll(/(\d+)\s+([a-z]+)/gi)) {
-    const kind = words[match[2]!.toLowerCase()];
-    if (kind !== undefined) counts[kind] += Number(match[1]);
+  for (const [, total, word = ''] of line.matchAll(/(\d+)\s+([a-z]+)/gi)) {
+    const kind = SUMMARY_WORDS[word.toLowerCase()];
+    if (kind !== undefined) counts[kind] += Number(total);
   }
   return counts;
 }
@@ -197,7 +214,7 @@ class Headings {
    */
   above(depth: number): string[] {
     while ((this.#open.at(-1)?.depth ?? -1) >= depth) this.#open.pop();
-    return this.#open.map((one) => one.name);
+    return this.#open.map(({ name }) => name);
   }
 
   open(depth: number, name: string): void {
@@ -223,20 +240,16 @@ const nodeSpec: Reader = {
     // Inside the final list of failures, which were already reported above.
     let inFailureList = false;
     for (const line of all) {
-      const total = /^ℹ (pass|fail|cancelled|skipped|todo) (\d+)$/.exec(line);
-      if (total !== null) {
-        counts[
-          total[1] === 'pass'
-            ? 'passed'
-            : total[1] === 'fail' || total[1] === 'cancelled'
-              ? 'failed'
-              : 'skipped'
-        ] += Number(total[2]);
+      const [, kind = '', total] = /^ℹ (pass|fail|cancelled|skipped|todo) (\d+)$/.exec(line) ?? [];
+      if (total !== undefined) {
+        addTotal(counts, kind, total);
         continue;
       }
+
       if (line === '✖ failing tests:') inFailureList = true;
       else if (/^[▶✔﹣] /.test(line)) inFailureList = false;
       if (inFailureList) continue;
+
       const depth = indentation(line);
       const mark = line[depth];
       const rest = line.slice(depth + 1).trim();
@@ -246,13 +259,13 @@ const nodeSpec: Reader = {
         // The duration may be followed by `# SKIP` or `# TODO`, or by `#` and the reason that the
         // test's author gave for skipping.
         const directive = / # (?:SKIP|TODO)\b|(?<=\([\d.]+m?s\)) # (?!EXPECTED FAILURE)/.exec(rest);
-        const name = withoutDuration(
-          directive === null
-            ? rest.replace(/ # EXPECTED FAILURE$/, '')
-            : rest.slice(0, directive.index),
-        );
-        const state = directive !== null || mark === '﹣' ? 'skip' : mark === '✖' ? 'fail' : 'pass';
-        named.push([path(headings.above(depth), name), state]);
+        const above = headings.above(depth);
+        if (directive !== null) {
+          named.push([path(above, withoutDuration(rest.slice(0, directive.index))), 'skip']);
+        } else {
+          const name = withoutDuration(rest.replace(/ # EXPECTED FAILURE$/, ''));
+          named.push([path(above, name), mark === '⚠' ? 'pass' : stateOfMark(mark)]);
+        }
       }
     }
     return { named, counts };
@@ -267,7 +280,7 @@ const tap: Reader = {
     const subtests = all.some((line) => /^\s*# Subtest: /.test(line));
     const headings = new Headings();
     let group = '';
-    let counts: Counts | null = null;
+    let counts: Record<keyof Counts, number> | null = null;
     for (const line of all) {
       const depth = indentation(line);
       const rest = line.slice(depth);
@@ -275,43 +288,41 @@ const tap: Reader = {
         headings.open(depth, unescape(rest.slice('# Subtest: '.length)));
         continue;
       }
-      const total =
-        depth > 0 ? null : /^# (pass|fail|cancelled|skip|skipped|todo)\s+(\d+)$/.exec(rest);
-      if (total !== null) {
+
+      const [, kind = '', total] =
+        /^# (pass|fail|cancelled|skip|skipped|todo)\s+(\d+)$/.exec(rest) ?? [];
+      if (depth === 0 && total !== undefined) {
         counts ??= { passed: 0, failed: 0, skipped: 0 };
-        const kind =
-          total[1] === 'pass'
-            ? 'passed'
-            : total[1] === 'fail' || total[1] === 'cancelled'
-              ? 'failed'
-              : 'skipped';
-        counts = { ...counts, [kind]: counts[kind] + Number(total[2]) };
+        addTotal(counts, kind, total);
         continue;
       }
-      if (
-        !subtests &&
-        depth === 0 &&
-        rest.startsWith('# ') &&
-        !/^# (?:tests|ok|time|duration_ms|suites)\b/.test(rest)
-      ) {
+
+      const isComment = depth === 0 && rest.startsWith('# ');
+      if (!subtests && isComment && !/^# (?:tests|ok|time|duration_ms|suites)\b/.test(rest)) {
         group = rest.slice(2).trim();
         continue;
       }
-      const result = /^(ok|not ok)\b(?:\s+\d+)?\s*(?:- )?(.*)$/.exec(rest);
-      if (result === null || (depth > 0 && !subtests)) continue;
-      const directive = /(?:^|\s)# (?:SKIP|TODO)\b/i.exec(result[2]!);
-      const text = directive === null ? result[2]! : result[2]!.slice(0, directive.index);
-      const name = unescape(text.replace(/\s+# time=.*$/, '').replace(/\s*\{$/, '')) || '(unnamed)';
+
+      const [, mark, description = ''] =
+        /^(ok|not ok)\b(?:\s+\d+)?\s*(?:- )?(.*)$/.exec(rest) ?? [];
+      if (mark === undefined || (depth > 0 && !subtests)) continue;
+      const [name, state, reason] = readTapResult(mark, description);
       const above = headings.above(depth);
-      named.push([
-        path(subtests || group === '' ? above : [group], name),
-        directive !== null ? 'skip' : result[1] === 'ok' ? 'pass' : 'fail',
-        directive === null ? '' : result[2]!.slice(directive.index + directive[0].length).trim(),
-      ]);
+      named.push([path(subtests || group === '' ? above : [group], name), state, reason]);
     }
-    return { named, counts: counts ?? (named.length === 0 ? null : countResults(named)) };
+
+    if (counts === null && named.length > 0) return { named, counts: countResults(named) };
+    return { named, counts };
   },
 };
+
+function readTapResult(mark: string, description: string): NamedResult {
+  const directive = /(?:^|\s)# (?:SKIP|TODO)\b/i.exec(description);
+  const text = description.slice(0, directive?.index);
+  const name = unescape(text.replace(/\s+# time=.*$/, '').replace(/\s*\{$/, '')) || '(unnamed)';
+  if (directive === null) return [name, stateOfMark(mark), ''];
+  return [name, 'skip', description.slice(directive.index + directive[0].length).trim()];
+}
 
 function unescape(text: string): string {
   return text.replaceAll(/\\([#\\])/g, '$1').trim();
@@ -343,10 +354,10 @@ function parseIndentedTree(
       inResults = false;
       if (file === null) break;
     }
-    const start = file?.exec(line) ?? null;
-    if (start !== null) {
+    const startedFile = file?.exec(line)?.[1];
+    if (startedFile !== undefined) {
       inResults = true;
-      fileName = start[1]!;
+      fileName = startedFile;
       headings.above(0);
       continue;
     }
@@ -361,20 +372,15 @@ function parseIndentedTree(
       continue;
     }
 
-    const name = withoutDuration(
-      mark[2]!.replace(/^(?:skipped|todo) /, (word) => (file === null ? word : '')),
-    );
-    const sign = mark[1]!;
+    const [, sign = '', title = ''] = mark;
+    const name = withoutDuration(file === null ? title : title.replace(/^(?:skipped|todo) /, ''));
     // What a failing test prints looks like headings, so take its suites from mocha's list of
     // failures.
     for (const [level, suite] of suitesOfFailure(all, failures.get(sign), depth, name).entries()) {
       headings.open(2 * level + 2, suite);
     }
     const above = headings.above(depth);
-    named.push([
-      path(fileName === '' ? above : [fileName, ...above], name),
-      /^[-○✎]$/.test(sign) ? 'skip' : /^(?:✕|×|✖|\d+\))$/.test(sign) ? 'fail' : 'pass',
-    ]);
+    named.push([path(fileName === '' ? above : [fileName, ...above], name), stateOfMark(sign)]);
   }
 
   return named;
@@ -424,11 +430,9 @@ const mocha: Reader = {
     );
     const counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
-      const match = /^\s+(\d+) (passing|pending|failing)(?: \(.*\))?$/.exec(line);
-      if (match !== null) {
-        counts[match[2] === 'passing' ? 'passed' : match[2] === 'pending' ? 'skipped' : 'failed'] +=
-          Number(match[1]);
-      }
+      const [, total, kind = ''] =
+        /^\s+(\d+) (passing|pending|failing)(?: \(.*\))?$/.exec(line) ?? [];
+      if (total !== undefined) addTotal(counts, kind, total);
     }
     return { named, counts };
   },
@@ -448,13 +452,11 @@ const jest: Reader = {
       /^\s+● |^Test Suites:|^Summary of all failing tests$/,
       /^(?:PASS|FAIL)\s+(\S+)/,
     );
-    const counts = tally(summary, SUMMARY_WORDS);
+    const counts = tally(summary);
     // The closing summary of a long run prints failing files again, so remove duplicates if there
     // are more names than tests.
-    return {
-      named: named.length > counts.passed + counts.failed + counts.skipped ? unique(named) : named,
-      counts,
-    };
+    const hasDuplicates = named.length > counts.passed + counts.failed + counts.skipped;
+    return { named: hasDuplicates ? unique(named) : named, counts };
   },
 };
 
@@ -474,15 +476,12 @@ const vitest: Reader = {
     const named: NamedResult[] = [];
     let counts: Counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
-      const result = /^\s*([✓×↓□✗])\s+(\S.* > .*)$/.exec(line);
-      if (result !== null) {
-        const name = withoutDuration(result[2]!.replace(/\s+\[(?:skipped|queued)\]$/, ''));
-        named.push([
-          name,
-          result[1] === '✓' ? 'pass' : result[1] === '↓' || result[1] === '□' ? 'skip' : 'fail',
-        ]);
+      const [, mark, title = ''] = /^\s*([✓×↓□✗])\s+(\S.* > .*)$/.exec(line) ?? [];
+      if (mark !== undefined) {
+        const name = withoutDuration(title.replace(/\s+\[(?:skipped|queued)\]$/, ''));
+        named.push([name, stateOfMark(mark)]);
       } else if (/^\s+Tests\s+\d+ /.test(line)) {
-        counts = sum(counts, tally(line, SUMMARY_WORDS));
+        counts = sum(counts, tally(line));
       }
     }
     return { named, counts };
@@ -495,39 +494,33 @@ const ava: Reader = {
     const named: NamedResult[] = [];
     const counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
-      const result = /^\s+(✔|✘|-)\s+(?:\[(fail|skip|todo|expected fail)\]:?\s+)?(.*)$/.exec(line);
-      const total = /^\s+(\d+) (?:tests? (passed|failed|skipped|todo)|known failures?)$/.exec(line);
-      if (total !== null) {
-        counts[total[2] === 'failed' ? 'failed' : total[2] === 'passed' ? 'passed' : 'skipped'] +=
-          Number(total[1]);
-      } else if (
-        result !== null &&
-        (result[1] !== '-' || /^(?:skip|todo)$/.test(result[2] ?? ''))
-      ) {
-        named.push([
-          withoutDuration(result[3]!),
-          result[1] === '-' ? 'skip' : result[1] === '✘' ? 'fail' : 'pass',
-        ]);
+      const [, total, kind = 'known failure'] =
+        /^\s+(\d+) (?:tests? (passed|failed|skipped|todo)|known failures?)$/.exec(line) ?? [];
+      if (total !== undefined) {
+        addTotal(counts, kind, total);
+        continue;
+      }
+
+      const [, mark, label, title = ''] =
+        /^\s+(✔|✘|-)\s+(?:\[(fail|skip|todo|expected fail)\]:?\s+)?(.*)$/.exec(line) ?? [];
+      const isListItem = mark === '-' && label !== 'skip' && label !== 'todo';
+      if (mark !== undefined && !isListItem) {
+        named.push([withoutDuration(title), stateOfMark(mark)]);
       }
     }
+
     // ava omits the number of passed tests when there are failures.
-    return {
-      named,
-      counts: counts.failed > 0 && counts.passed === 0 ? countResults(named) : counts,
-    };
+    const lacksPassed = counts.failed > 0 && counts.passed === 0;
+    return { named, counts: lacksPassed ? countResults(named) : counts };
   },
 };
 
 const PYTEST_SUMMARY =
   /^=*\s*(?:\d+ (?:subtests? )?[a-z]+(?:, )?)+ in [\d.]+s(?: \([\d:]+\))?\s*=*$/;
-const PYTEST_STATES: Readonly<Record<string, work.TestState>> = {
-  PASSED: 'pass',
-  XPASS: 'pass',
-  FAILED: 'fail',
-  ERROR: 'fail',
-  SKIPPED: 'skip',
-  XFAIL: 'skip',
-};
+const PYTEST_RESULT =
+  /^(?<name>\S+::.*?) (?<status>PASSED|FAILED|ERROR|SKIPPED|XFAIL|XPASS)(?:\s+\(.*\))?\s*(?:\[\s*\d+%\])?$/;
+const XDIST_RESULT =
+  /^\[gw\d+\] \[\s*\d+%\] (?<status>PASSED|FAILED|ERROR|SKIPPED|XFAIL|XPASS) (?<name>\S+::.*?)\s*$/;
 
 /** pytest: `path::name PASSED` with -v, or `PASSED path::name` in the short summary. */
 const pytest: Reader = {
@@ -539,38 +532,37 @@ const pytest: Reader = {
     let counts: Counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
       if (PYTEST_SUMMARY.test(line)) {
-        counts = sum(counts, tally(line.slice(0, line.lastIndexOf(' in ')), SUMMARY_WORDS));
+        counts = sum(counts, tally(line.slice(0, line.lastIndexOf(' in '))));
         continue;
       }
-      const full =
-        /^(\S+::.*?) (PASSED|FAILED|ERROR|SKIPPED|XFAIL|XPASS)(?:\s+\(.*\))?\s*(?:\[\s*\d+%\])?$/.exec(
-          line,
-        ) ??
-        swapped(
-          /^\[gw\d+\] \[\s*\d+%\] (PASSED|FAILED|ERROR|SKIPPED|XFAIL|XPASS) (\S+::.*?)\s*$/.exec(
-            line,
-          ),
-        );
-      if (full !== null) {
-        const [, name = '', status = ''] = full;
-        recordState(verbose, name, PYTEST_STATES[status] ?? 'fail');
+
+      const full = (PYTEST_RESULT.exec(line) ?? XDIST_RESULT.exec(line))?.groups;
+      if (full !== undefined) {
+        const { name = '', status = '' } = full;
+        recordState(verbose, name, stateOfMark(status));
       }
+
       // A test is reported as passed even if one of its unittest subtests failed, so mark it as
       // failed here.
       const parent = /^SUBFAILED[([].{0,1000}?[)\]] (\S+::\S+)/.exec(line)?.[1] ?? '';
       for (const states of [verbose, short]) if (states.has(parent)) states.set(parent, 'fail');
-      const brief = /^(PASSED|FAILED|ERROR|XFAIL|XPASS) (\S+::.*)$/.exec(line);
-      if (brief !== null) {
-        const name = brief[1] === 'PASSED' ? brief[2]! : brief[2]!.replace(/ - .*$/, '');
-        recordState(short, name.trim(), PYTEST_STATES[brief[1]!]!);
+
+      const [, status, entry = ''] =
+        /^(PASSED|FAILED|ERROR|XFAIL|XPASS) (\S+::.*)$/.exec(line) ?? [];
+      if (status !== undefined) {
+        const name = status === 'PASSED' ? entry : entry.replace(/ - .*$/, '');
+        recordState(short, name.trim(), stateOfMark(status));
       }
-      const skip = /^SKIPPED \[(\d+)\] (.+?):(?:\d+: )?(.*)$/.exec(line);
-      if (skip !== null) {
-        for (let n = Math.min(Number(skip[1]), 1000); n > 0; n -= 1) {
-          skipped.push([`${skip[2]}: ${skip[3]!.trim()}`, 'skip']);
+
+      const [, count, file, reason = ''] =
+        /^SKIPPED \[(\d+)\] (.+?):(?:\d+: )?(.*)$/.exec(line) ?? [];
+      if (count !== undefined) {
+        for (let n = Math.min(Number(count), 1000); n > 0; n -= 1) {
+          skipped.push([`${file}: ${reason.trim()}`, 'skip']);
         }
       }
     }
+
     // Fall back to the short summary only if the project's settings disabled -v.
     const named = verbose.size > 0 ? [...verbose] : [...short, ...skipped];
     // The summary counts failed and skipped subtests in addition to their tests, so count from the
@@ -593,11 +585,6 @@ function recordState(
   if (states.get(name) !== 'fail') states.set(name, state);
 }
 
-/** Swaps the two captured groups, because pytest-xdist prints the status before the test name. */
-function swapped(match: RegExpExecArray | null): readonly [string, string, string] | null {
-  return match === null ? null : [match[0], match[2]!, match[1]!];
-}
-
 /** cargo test: `test a::b ... ok`. The output of several test binaries is concatenated. */
 const cargo: Reader = {
   knows: (line) => line.startsWith('test result: '),
@@ -605,18 +592,14 @@ const cargo: Reader = {
     const named: NamedResult[] = [];
     let counts: Counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
-      const result = /^test (.+) \.\.\. (ok|FAILED|ignored)\b(?:, (.*))?/.exec(line);
-      if (result !== null) {
-        named.push([
-          result[1]!.replace(/ - should panic$/, '').replace(/ \(line \d+\)/, ''),
-          result[2] === 'ok' ? 'pass' : result[2] === 'FAILED' ? 'fail' : 'skip',
-          result[3] ?? '',
-        ]);
+      const [, title, mark = '', reason = ''] =
+        /^test (.+) \.\.\. (ok|FAILED|ignored)\b(?:, (.*))?/.exec(line) ?? [];
+      if (title !== undefined) {
+        const name = title.replace(/ - should panic$/, '').replace(/ \(line \d+\)/, '');
+        named.push([name, stateOfMark(mark), reason]);
       } else if (line.startsWith('test result: ')) {
-        counts = sum(
-          counts,
-          tally(line.slice(0, line.lastIndexOf('; 0 measured') + 1 || line.length), SUMMARY_WORDS),
-        );
+        const end = line.lastIndexOf('; 0 measured');
+        counts = sum(counts, tally(end < 0 ? line : line.slice(0, end + 1)));
       }
     }
     return { named, counts };
@@ -631,14 +614,11 @@ const go: Reader = {
     const named: NamedResult[] = [];
     let open: NamedResult[] = [];
     for (const line of all) {
-      const result = /^\s*--- (PASS|FAIL|SKIP): (.+?)(?: \([\d.]+s\))?$/.exec(line);
+      const [, mark, test = ''] =
+        /^\s*--- (PASS|FAIL|SKIP): (.+?)(?: \([\d.]+s\))?$/.exec(line) ?? [];
+      if (mark !== undefined) open.push([test, stateOfMark(mark)]);
+
       const end = /^(?:ok|FAIL)\s+([\w./~-]+)\s+(?:[\d.]+s|\(cached\)|\[)/.exec(line);
-      if (result !== null) {
-        open.push([
-          result[2]!,
-          result[1] === 'PASS' ? 'pass' : result[1] === 'FAIL' ? 'fail' : 'skip',
-        ]);
-      }
       if (end !== null) {
         for (const [name, state] of open) named.push([`${end[1]} ${name}`, state]);
         open = [];
@@ -660,21 +640,12 @@ const ctest: Reader = {
     const named = all.flatMap((line): NamedResult[] => {
       const [, name, result = ''] = CTEST_RESULT.exec(line) ?? [];
       if (name === undefined) return [];
-      return [
-        [
-          name,
-          result.startsWith('Passed')
-            ? 'pass'
-            : /^(?:Skipped|Not Run \(Disabled\))/.test(result)
-              ? 'skip'
-              : 'fail',
-        ],
-      ];
+      if (result.startsWith('Passed')) return [[name, 'pass']];
+      const isSkipped = /^(?:Skipped|Not Run \(Disabled\))/.test(result);
+      return [[name, isSkipped ? 'skip' : 'fail']];
     });
-    return {
-      named,
-      counts: named.length === 0 && !all.includes(CTEST_EMPTY) ? null : countResults(named),
-    };
+    const hasResults = named.length > 0 || all.includes(CTEST_EMPTY);
+    return { named, counts: hasResults ? countResults(named) : null };
   },
 };
 

@@ -58,10 +58,9 @@ export async function watchSarif(
 ): Promise<(printed: Printed) => Promise<Scan | null>> {
   const cwd = join(paths.directory, spec.directory);
   const { sarif } = spec;
-  const writtenFiles =
-    sarif === undefined || sarif === 'stdout'
-      ? null
-      : await watchFiles([sarif], cwd, paths.directory);
+  const isFile = sarif !== undefined && sarif !== 'stdout';
+  const writtenFiles = isFile ? await watchFiles([sarif], cwd, paths.directory) : null;
+
   return async (printed) => {
     const reports: SarifResult[][] = [];
     let name = 'output';
@@ -84,13 +83,12 @@ export async function watchSarif(
         reports.push(readSarif(decodeText(await readFile(path), 'the report'), cwd));
       }
     } catch (error) {
-      return {
-        problem: `its SARIF ${name} cannot be used: ${normalizeText((error as Error).message, paths)}`,
-      };
+      const cause = normalizeText((error as Error).message, paths);
+      return { problem: `its SARIF ${name} cannot be used: ${cause}` };
     }
-    return reports.length === 0
-      ? { problem: `it wrote no SARIF report at ${sarif}` }
-      : buildScan(reports.flat(), spec, paths);
+
+    if (reports.length === 0) return { problem: `it wrote no SARIF report at ${sarif}` };
+    return buildScan(reports.flat(), spec, paths);
   };
 }
 
@@ -101,11 +99,13 @@ export async function watchSarif(
  */
 export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerdict {
   if (verdict.exitCode === null || verdict.status === 'timed-out') return verdict;
+
+  const ownCause = verdict.cause === '' ? '' : ` (${verdict.cause})`;
   const unavailable = (cause: string): work.CheckVerdict => ({
     ...verdict,
     status: 'unavailable',
     findings: [],
-    cause: `${cause}${verdict.cause === '' ? '' : ` (${verdict.cause})`}`.slice(0, CAUSE_MAX),
+    cause: (cause + ownCause).slice(0, CAUSE_MAX),
   });
   if ('problem' in scan) {
     return verdict.status === 'unavailable' ? verdict : unavailable(scan.problem);
@@ -115,34 +115,36 @@ export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerd
   if (KILLED.has(verdict.exitCode)) {
     return unavailable('it was killed, so its SARIF reports may be incomplete');
   }
+
   const { results, suppressed, hasResults } = scan;
   const hasFailedTests =
     verdict.status === 'red' && (verdict.tests !== null || verdict.counts !== null);
   if (verdict.exitCode !== 0 && !hasResults && !hasFailedTests) {
     return unavailable('it failed, and its SARIF report has no results');
   }
+
   const scanned = {
     ...verdict,
     sarif: { results, suppressed },
-    findings: results.map((one) => formatResult(one, '')).toSorted(),
+    findings: results.map((result) => formatResult(result, 0)).toSorted(),
   };
   if (hasFailedTests) return scanned;
   if (results.length === 0) return { ...scanned, status: 'green', cause: '', tail: '' };
-  const lines = results.map((one) => formatResult(one, one.line > 0 ? `:${one.line}` : ''));
-  const all = lines.join('\n');
-  const tail =
-    all.length <= TAIL_MAX
-      ? all
-      : `${all.slice(0, all.lastIndexOf('\n', TAIL_MAX))}\n... ${lines.length} findings in all`;
-  const cause = `${lines[0]}${lines.length > 1 ? `; and ${lines.length - 1} more` : ''}`.slice(
-    0,
-    CAUSE_MAX,
-  );
+
+  const lines = results.map((result) => formatResult(result, result.line));
+  let tail = lines.join('\n');
+  if (tail.length > TAIL_MAX) {
+    tail = `${tail.slice(0, tail.lastIndexOf('\n', TAIL_MAX))}\n... ${lines.length} findings in all`;
+  }
+  const more = lines.length > 1 ? `; and ${lines.length - 1} more` : '';
+  const cause = `${lines[0]}${more}`.slice(0, CAUSE_MAX);
   return { ...scanned, status: 'red', cause, tail };
 }
 
-function formatResult({ path, text }: work.ScannerResult, line: string): string {
-  return path === '' ? text : `${path}${line}: ${text}`;
+/** A `line` of 0 is left out. */
+function formatResult({ path, text }: work.ScannerResult, line: number): string {
+  if (path === '') return text;
+  return line > 0 ? `${path}:${line}: ${text}` : `${path}: ${text}`;
 }
 
 /**
@@ -158,39 +160,40 @@ async function buildScan(
   const relevantResults = found.filter(({ level }) => SARIF_LEVELS.indexOf(level) >= lowest);
   const results: work.ScannerResult[] = [];
   const suppressed: work.ScannerResult[] = [];
-  const byPath = new Map(relevantResults.map(({ path }): [string, SarifResult[]] => [path, []]));
-  for (const one of relevantResults) byPath.get(one.path)!.push(one);
+
   // Sort the results, because parallel scanners report them in a different order each time.
-  for (const path of [...byPath.keys()].toSorted()) {
+  const byPath = [...Map.groupBy(relevantResults, ({ path }) => path)];
+  for (const [path, inFile] of byPath.toSorted(([a], [b]) => (a < b ? -1 : 1))) {
     const source = await sourceLines(path, paths.directory);
-    for (const one of byPath
-      .get(path)!
-      .toSorted((a, b) => a.line - b.line || (a.rule + a.message < b.rule + b.message ? -1 : 1))) {
-      const code = source[one.line - 1]?.replaceAll(/\s+/g, '') ?? '';
-      (one.suppressed ? suppressed : results).push({
+    for (const result of inFile.toSorted(compareInFile)) {
+      const code = source[result.line - 1]?.replaceAll(/\s+/g, '') ?? '';
+      const rule = result.rule === '' ? '' : ` ${normalizeText(result.rule, paths)}`;
+      const message = withoutLineNumbers(normalizeText(result.message, paths));
+      const list = result.suppressed ? suppressed : results;
+      list.push({
         path: normalizeText(path, paths),
-        line: one.line,
-        text: `${one.level}${one.rule === '' ? '' : ` ${normalizeText(one.rule, paths)}`}: ${withoutLineNumbers(normalizeText(one.message, paths))}`,
+        line: result.line,
+        text: `${result.level}${rule}: ${message}`,
         code: code === '' ? '' : createHash('sha256').update(code).digest('hex').slice(0, 16),
       });
     }
   }
-  return { results, suppressed, hasResults: found.some((one) => !one.suppressed) };
+  return { results, suppressed, hasResults: found.some((result) => !result.suppressed) };
+}
+
+function compareInFile(a: SarifResult, b: SarifResult): number {
+  if (a.line !== b.line) return a.line - b.line;
+  return a.rule + a.message < b.rule + b.message ? -1 : 1;
 }
 
 /** Reads only regular files inside the clone, because this process is not sandboxed. */
 async function sourceLines(path: string, clone: string): Promise<string[]> {
   try {
-    if (
-      !path.startsWith(`${clone}/`) ||
-      !(await realpath(path)).startsWith(`${await realpath(clone)}/`)
-    ) {
-      return [];
-    }
+    if (!path.startsWith(`${clone}/`)) return [];
+    if (!(await realpath(path)).startsWith(`${await realpath(clone)}/`)) return [];
     const file = await stat(path);
-    return file.isFile() && file.size <= SOURCE_BYTES_MAX
-      ? (await readFile(path, 'utf8')).split('\n')
-      : [];
+    if (!file.isFile() || file.size > SOURCE_BYTES_MAX) return [];
+    return (await readFile(path, 'utf8')).split('\n');
   } catch {
     return [];
   }
@@ -224,12 +227,10 @@ function printedReport(stdout: Uint8Array): string {
   const objects = [...text.matchAll(/^\{.*\}(?=[ \t]*$)|^\{[ \t]*$[^]*?(?:^\}|(?![^]))/gm)].map(
     ([object]) => object,
   );
-  const reports = objects.filter((object) => /"runs"\s*:/.test(object));
+  const [report, ...others] = objects.filter((object) => /"runs"\s*:/.test(object));
+  if (report !== undefined && others.length === 0 && parseJson(report) !== undefined) return report;
+
   // For any other layout, or several reports, pass the text on for the parser to accept or reject.
   const start = text.search(/^[ \t]*\{/m);
-  return reports.length === 1 && parseJson(reports[0]!) !== undefined
-    ? reports[0]!
-    : start < 0
-      ? ''
-      : text.slice(start);
+  return start < 0 ? '' : text.slice(start);
 }

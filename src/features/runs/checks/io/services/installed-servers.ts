@@ -40,13 +40,12 @@ export async function findServer(
     .flatMap((directory) => programs.map((name) => join(directory, name)))
     .filter((file) => existsSync(file));
 
-  const servers = (await Promise.all(files.map((file) => describe(file, kind)))).filter(
-    (server) => server !== null,
-  );
-  const score = (server: InstalledServer): number =>
-    isSameProduct(server, image)
-      ? 1 + Number(majorVersion(image) === Number.parseInt(server.version))
-      : 0;
+  const found = await Promise.all(files.map((file) => describe(file, kind)));
+  const servers = found.filter((server) => server !== null);
+  const score = (server: InstalledServer): number => {
+    if (!isSameProduct(server, image)) return 0;
+    return majorVersion(image) === Number.parseInt(server.version) ? 2 : 1;
+  };
   return servers.toSorted((a, b) => score(b) - score(a))[0] ?? null;
 }
 
@@ -59,36 +58,44 @@ export function installCommand(kind: ServiceKind): string {
 export function imageDifferences(service: work.PrivateService, server: InstalledServer): string[] {
   const { image, kind } = service;
   if (image === undefined) return [];
-  const { product, version, program } = server;
-  const major = majorVersion(image);
-  const isSame =
-    isSameProduct(server, image) && (major === null || major === Number.parseInt(version));
+  const { product, version } = server;
+  const differences: string[] = [];
 
-  const shared = [
+  const major = majorVersion(image);
+  const isSameVersion = major === null || major === Number.parseInt(version);
+  if (!isSameProduct(server, image) || !isSameVersion) {
+    differences.push(
+      `CI uses the image ${image}, and checks get the installed ${product} ${version}`,
+    );
+  }
+
+  for (const [word, extension] of Object.entries(EXTENSIONS)) {
+    if (!image.includes(word) || hasExtension(server, extension)) continue;
+    differences.push(
+      `CI's image ${image} has the extension ${extension}, which the installed ${product} lacks`,
+    );
+  }
+  if (image.includes('redis-stack')) {
+    differences.push(`CI's image ${image} has modules that the installed ${product} may lack`);
+  }
+
+  if (kind === 'postgres') {
+    differences.push(...collationDifferences(postgresCollation(service), server));
+  }
+  if (kind === 'mysql' && !existsSync(ZONEINFO)) {
+    differences.push(
+      `CI's image ${image} has named time zones, and this machine has no ${ZONEINFO}`,
+    );
+  }
+  return differences;
+}
+
+function hasExtension({ program, version }: InstalledServer, extension: string): boolean {
+  const folders = [
     `${dirname(program)}/../share/{,postgresql*/}extension`,
     `/usr/share/postgresql/${Number.parseInt(version)}/extension`,
   ];
-  const isInstalled = (extension: string): boolean =>
-    globSync(shared.map((folder) => `${folder}/${extension}.control`)).length > 0;
-  const missing = Object.entries(EXTENSIONS).filter(
-    ([word, extension]) => image.includes(word) && !isInstalled(extension),
-  );
-  return [
-    ...(isSame
-      ? []
-      : [`CI uses the image ${image}, and checks get the installed ${product} ${version}`]),
-    ...missing.map(
-      ([, extension]) =>
-        `CI's image ${image} has the extension ${extension}, which the installed ${product} lacks`,
-    ),
-    ...(image.includes('redis-stack')
-      ? [`CI's image ${image} has modules that the installed ${product} may lack`]
-      : []),
-    ...(kind === 'postgres' ? collationDifferences(postgresCollation(service), server) : []),
-    ...(kind === 'mysql' && !existsSync(ZONEINFO)
-      ? [`CI's image ${image} has named time zones, and this machine has no ${ZONEINFO}`]
-      : []),
-  ];
+  return globSync(folders.map((folder) => `${folder}/${extension}.control`)).length > 0;
 }
 
 function collationDifferences(locale: string, { version, locales }: InstalledServer): string[] {
@@ -110,23 +117,20 @@ function describe(file: string, kind: ServiceKind): Promise<InstalledServer | nu
   const program = kind === 'postgres' ? (realPath(file) ?? file) : file;
   const query = async (): Promise<InstalledServer | null> => {
     const stdout = await outputOf(program, '--version');
-    const version = /\d+\.\d+(?:\.\d+)?|\d+(?=beta|rc|devel)/.exec(
-      stdout.replace(program, ''),
-    )?.[0];
+    const withoutPath = stdout.replace(program, '');
+    const version = /\d+\.\d+(?:\.\d+)?|\d+(?=beta|rc|devel)/.exec(withoutPath)?.[0];
     if (version === undefined) {
       described.delete(program);
       return null;
     }
     const product = /Valkey|MariaDB/.exec(stdout)?.[0] ?? SERVICE_TYPES[kind].title;
-    return {
-      program,
-      version,
-      product,
-      locales: kind === 'postgres' ? await installedLocales() : [],
-    };
+    const locales = kind === 'postgres' ? await installedLocales() : [];
+    return { program, version, product, locales };
   };
-  if (!described.has(program)) described.set(program, query());
-  return described.get(program)!;
+
+  const description = described.get(program) ?? query();
+  described.set(program, description);
+  return description;
 }
 
 async function installedLocales(): Promise<string[]> {
@@ -143,10 +147,8 @@ async function outputOf(program: string, option: string): Promise<string> {
 }
 
 function isSameProduct({ product }: InstalledServer, image: string): boolean {
-  return (
-    (/valkey|mariadb/.exec(image)?.[0] ?? '') ===
-    (/valkey|mariadb/.exec(product.toLowerCase())?.[0] ?? '')
-  );
+  const fork = (name: string): string | undefined => /valkey|mariadb/.exec(name)?.[0];
+  return fork(image) === fork(product.toLowerCase());
 }
 
 /** Reads tags such as `16-alpine`, `pg16` and `2.14-pg16`. Returns null for `latest`. */

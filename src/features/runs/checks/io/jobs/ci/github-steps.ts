@@ -92,8 +92,8 @@ export class StepList {
       const env = { ...inherited, ...readVariables(step.env, before) };
       const contexts = { ...before, env: { ...before.env, ...env } };
       const inputs = readInputs(step.with, contexts);
-      const action = (asText(step.uses) ?? '').split('@')[0]!;
-      const command = Object.hasOwn(COMMANDS, action) ? COMMANDS[action]!(inputs) : undefined;
+      const [action = ''] = (asText(step.uses) ?? '').split('@');
+      const command = Object.hasOwn(COMMANDS, action) ? COMMANDS[action]?.(inputs) : undefined;
       const script = asText(step.run) ?? command;
 
       const id = asText(step.id) ?? '';
@@ -104,17 +104,16 @@ export class StepList {
         ...step,
         'continue-on-error': !isExamined && resolve(step['continue-on-error'], contexts),
       };
-      const own =
-        script === undefined
-          ? null
-          : scriptStep({ ...this.#script(script, settings, contexts, scripts, callers), env });
-      const name = own === null ? action : stepName(own);
+      let own: work.JobStep | null = null;
+      if (script !== undefined) {
+        own = scriptStep({ ...this.#script(script, settings, contexts, scripts, callers), env });
+      }
+
       const isRun = mayHold(step.if, contexts);
       if (!isRun) {
-        this.omitted.push({
-          name,
-          reason: own === null && SETS_UP.test(action) ? null : conditionReason(step.if),
-        });
+        const name = own === null ? action : stepName(own);
+        const isSetup = own === null && SETS_UP.test(action);
+        this.omitted.push({ name, reason: isSetup ? null : conditionReason(step.if) });
       } else if (own !== null) {
         this.#addScript(step['working-directory'] === undefined ? this.#afterCd(own) : own);
       } else if (action.startsWith('./')) {
@@ -126,10 +125,10 @@ export class StepList {
       const outcome = isRun ? 'success' : 'skipped';
       results[id] = { outcome, conclusion: outcome, outputs: UNKNOWN };
       if (own !== null) scripts.add(id);
-      for (const [, variable] of script?.includes('GITHUB_ENV')
-        ? script.matchAll(/(\w+)(?:=|<<)/g)
-        : []) {
-        this.#exported[variable!] = UNKNOWN;
+      if (script?.includes('GITHUB_ENV')) {
+        for (const [, variable = ''] of script.matchAll(/(\w+)(?:=|<<)/g)) {
+          this.#exported[variable] = UNKNOWN;
+        }
       }
     }
   }
@@ -142,7 +141,7 @@ export class StepList {
     callers: readonly string[],
   ): work.JobStep {
     // A composite action does not inherit the job's defaults.
-    const settings = { ...(callers.length === 0 && this.#defaults), ...step };
+    const settings = callers.length === 0 ? { ...this.#defaults, ...step } : step;
     let skip = step['continue-on-error'] === true ? MAY_FAIL : undefined;
     const fill = (value: string): string =>
       interpolate(value, contexts, (expression) => {
@@ -153,10 +152,9 @@ export class StepList {
 
     // The path of the checkout may contain an unknown value, which the directory then repeats.
     const place = asText(settings['working-directory']) ?? '';
-    const relative = this.#inRepository(interpolate(place, contexts));
-    const directory = relative.includes(UNKNOWN)
-      ? fill(place).replaceAll(UNKNOWN, '$UNKNOWN')
-      : relative;
+    let directory = this.#inRepository(interpolate(place, contexts));
+    if (directory.includes(UNKNOWN)) directory = fill(place).replaceAll(UNKNOWN, '$UNKNOWN');
+
     const result: work.JobStep = { run: fill(script), directory };
     if (result.run.includes(UNKNOWN)) skip ??= 'uses an input that only CI knows';
     if (step.name !== undefined) {
@@ -173,20 +171,18 @@ export class StepList {
 
   /** A script may start by entering the directory of the checkout. */
   #afterCd({ directory: entered = '', ...step }: work.JobStep): work.JobStep {
-    const directory =
-      this.#defaults['working-directory'] === undefined && entered !== ''
-        ? this.#inRepository(entered)
-        : entered;
+    const isFromWorkspace = this.#defaults['working-directory'] === undefined && entered !== '';
+    const directory = isFromWorkspace ? this.#inRepository(entered) : entered;
     return directory === '' ? step : { ...step, directory };
   }
 
   #addScript(step: work.JobStep): void {
     if (this.#otherCheckouts.some((path) => `${step.directory}/`.startsWith(`${path}/`))) {
-      return void this.omitted.push({
-        name: stepName(step),
-        reason: 'runs in a checkout of another repository or commit',
-      });
+      const reason = 'runs in a checkout of another repository or commit';
+      this.omitted.push({ name: stepName(step), reason });
+      return;
     }
+
     const container = serverOfScript(step.run);
     const { servers, rest } =
       container === undefined ? systemServers(step.run) : { servers: [container], rest: ':' };
@@ -203,11 +199,10 @@ export class StepList {
     callers: readonly string[],
   ): Promise<void> {
     const directory = this.#inRepository(uses);
-    const files = ['action.yml', 'action.yaml'].map((name) => posix.join(directory, name));
-    const read = await readYaml(
-      this.#tree,
-      files.find((file) => this.#tree.treeFiles.includes(file)) ?? files[0]!,
-    );
+    const yml = posix.join(directory, 'action.yml');
+    const yaml = posix.join(directory, 'action.yaml');
+    const file = [yml, yaml].find((path) => this.#tree.treeFiles.includes(path)) ?? yml;
+    const read = await readYaml(this.#tree, file);
     const action = typeof read === 'string' ? {} : read.content;
     const runs = table(action.runs);
     if (runs.using !== 'composite' || callers.includes(uses) || callers.length >= NESTING_MAX) {
@@ -237,10 +232,11 @@ export class StepList {
     const server = serverOfAction(action, inputs);
     if (server !== undefined) this.servers.push(server);
     if (action.includes('download-artifact')) this.downloadsFiles = true;
+
     const isCheckout = action.endsWith('/checkout');
     const { repository = UNKNOWN, ref = 'HEAD', path = '' } = inputs;
-    const isOtherCode =
-      isCheckout && (repository !== UNKNOWN || (path !== '' && !/^(?:HEAD|change)$/.test(ref)));
+    const isOtherCommit = path !== '' && !/^(?:HEAD|change)$/.test(ref);
+    const isOtherCode = isCheckout && (repository !== UNKNOWN || isOtherCommit);
     if (isCheckout && !isOtherCode) this.#checkoutPath = path.replace(WORKSPACE, '.');
     if (isOtherCode && path !== '') this.#otherCheckouts.push(posix.normalize(path));
 
@@ -302,7 +298,6 @@ function readAtRunTime(expression: string, scripts: ReadonlySet<string>): string
   const [, variable] = /^env\.(\w+)$/.exec(expression) ?? [];
   if (variable !== undefined) return `\${${variable}}`;
   const [, id = '', output] = /^steps\.([\w-]+)\.outputs\.([\w-]+)$/.exec(expression) ?? [];
-  return output !== undefined && scripts.has(id)
-    ? `$(sed -n s/^${output}=//p "$GITHUB_OUTPUT" | tail -n 1)`
-    : undefined;
+  if (output === undefined || !scripts.has(id)) return undefined;
+  return `$(sed -n s/^${output}=//p "$GITHUB_OUTPUT" | tail -n 1)`;
 }

@@ -32,17 +32,18 @@ const CHANGES_SHELL =
   /(?:^|[\s;&|])(?:(?:cd|pushd|popd|export|source|set|unset|eval|shopt|trap)\s|\w+\s*\(\))|^\s*(?:\.\s|\w+=(?:\S*|".*"|\$\(.*\))$)/m;
 const ONLY_CHANGES_SHELL =
   /^(?:(?:export|source|\.|set|unset|eval|shopt)\s|\w+=)(?:[^\n;&|]|\$\(.*\))*$/;
+const PLAIN_CD = /^cd +(["']?)(?<target>(?:\$\{?CI_PROJECT_DIR\}?|[\w@.])[\w@./-]*)\1$/;
+const CONSTANT_ASSIGNMENT = /^(?:export )?\w+=[^$`]*$/;
+const NOT_STARTED = 'does not start by itself for a merge request or a branch';
 
 export async function gitlabJobs(tree: Tree): Promise<TranslatedJob[]> {
   if (!tree.treeFiles.includes(GITLAB_FILE)) return [];
   const pipeline = await readPipeline(tree);
   const jobs = pipeline.jobs.map(async ({ name, job, missing }) => {
     const started = startedJob(job, readVariables(pipeline.variables, job.variables));
-    const obstacle =
-      started === null
-        ? 'does not start by itself for a merge request or a branch'
-        : findObstacle(started, missing);
-    if (started === null || obstacle !== null) return [leftOutJob(name, GITLAB_FILE, obstacle!)];
+    if (started === null) return [leftOutJob(name, GITLAB_FILE, NOT_STARTED)];
+    const obstacle = findObstacle(started, missing);
+    if (obstacle !== null) return [leftOutJob(name, GITLAB_FILE, obstacle)];
 
     const rows = asList(table(job.parallel).matrix ?? {}).flatMap((axes) =>
       combinations(table(axes)),
@@ -64,7 +65,8 @@ function findObstacle(job: Table, missing: readonly string[]): string | null {
   if (job.allow_failure === true) return MAY_FAIL;
   if (isOtherSystem(asTexts(job.tags).join(' '))) return OTHER_SYSTEM;
   if (asTexts(job.script).length > 0) return null;
-  return `its script is ${missing.length === 0 ? 'in an included file' : `in ${missing[0]}`}, which is not in the repository`;
+  const [place = 'an included file'] = missing;
+  return `its script is in ${place}, which is not in the repository`;
 }
 
 function translateRow(
@@ -75,26 +77,24 @@ function translateRow(
   missing: readonly string[],
 ): TranslatedJob {
   const globals = table(job.inherit).variables === false ? {} : pipeline.variables;
-  const env = readVariables(
-    globals,
-    job.variables,
-    typeof job.parallel === 'number' ? ONE_NODE : row,
-  );
+  const rowVariables = typeof job.parallel === 'number' ? ONE_NODE : row;
+  const env = readVariables(globals, job.variables, rowVariables);
 
   // GitLab passes the job's variables to its services, and derives their host names from their
   // images.
   const services = asList(job.services).flatMap((entry) => {
-    const image = readVariables(env, { image: table(entry).name ?? entry }).image ?? '';
+    const service = table(entry);
+    const image = readVariables(env, { image: service.name ?? entry }).image ?? '';
+    if (DOCKER_IMAGE.test(image)) return [];
+
     const path = image.replace(/[:@][^/]*$/, '');
     const aliases = [
-      ...(asText(table(entry).alias)?.match(/[^\s,]+/g) ?? []),
+      ...(asText(service.alias)?.match(/[^\s,]+/g) ?? []),
       path.replaceAll('/', '-'),
       path.replaceAll('/', '__'),
     ];
-    const command = asTexts(table(entry).command);
-    return DOCKER_IMAGE.test(image)
-      ? []
-      : declareService(aliases, image, readVariables(env, table(entry).variables), [], command);
+    const variables = readVariables(env, service.variables);
+    return declareService(aliases, image, variables, [], asTexts(service.command));
   });
 
   const steps = [
@@ -105,12 +105,12 @@ function translateRow(
     })),
     ...splitScript(asTexts([job.before_script, job.script])),
   ];
+  const hasAfterScript = asTexts(job.after_script).length > 0;
   return {
     name,
     file: GITLAB_FILE,
     ...withOwnPorts(services, env, steps),
-    omitted:
-      asTexts(job.after_script).length === 0 ? [] : [{ name: 'after_script', reason: MAY_FAIL }],
+    omitted: hasAfterScript ? [{ name: 'after_script', reason: MAY_FAIL }] : [],
     inputs: artifactSources(pipeline, job),
   };
 }
@@ -126,26 +126,18 @@ function splitScript(given: readonly string[]): work.JobStep[] {
   const settings: string[] = [];
   let directory = '';
   for (const [at, line] of lines.entries()) {
-    const [, , target] =
-      /^cd +(["']?)((?:\$\{?CI_PROJECT_DIR\}?|[\w@.])[\w@./-]*)\1$/.exec(line) ?? [];
-    if (
-      target !== undefined &&
-      settings.every((setting) => /^(?:export )?\w+=[^$`]*$/.test(setting))
-    ) {
-      directory = target.startsWith('$')
-        ? target.replace(/^\$\{?\w+\}?/, '.')
-        : posix.join(directory, target);
+    const target = PLAIN_CD.exec(line)?.groups?.target;
+    if (target !== undefined && settings.every((setting) => CONSTANT_ASSIGNMENT.test(setting))) {
+      if (target.startsWith('$')) directory = target.replace(/^\$\{?\w+\}?/, '.');
+      else directory = posix.join(directory, target);
     } else if (ONLY_CHANGES_SHELL.test(line) && CHANGES_SHELL.test(line)) {
       settings.push(line);
     } else if (line !== '') {
       const isLast = CHANGES_SHELL.test(line);
       const own = isLast ? lines.slice(at) : [line];
       const step = scriptStep({ run: [...settings, ...own].join('\n'), directory, shell: 'bash' });
-      steps.push(
-        settings.length === 0
-          ? step
-          : scriptStep({ ...step, name: own.join('; ').replaceAll(/\s+/g, ' ') }),
-      );
+      const name = own.join('; ').replaceAll(/\s+/g, ' ');
+      steps.push(settings.length === 0 ? step : scriptStep({ ...step, name }));
       if (isLast) break;
     }
   }
@@ -165,34 +157,42 @@ function readVariables(...scopes: readonly unknown[]): Variables {
   const given = new Map(scopes.flatMap((scope) => Object.entries(table(scope))));
   const values = new Map([['CI_PROJECT_DIR', WORKSPACE]]);
   const valueOf = (name: string): string => {
-    if (values.has(name)) return values.get(name)!;
+    const known = values.get(name);
+    if (known !== undefined) return known;
+
     values.set(name, ''); // for a variable that refers to itself
     const { value = given.get(name), expand } = table(given.get(name));
     const text = asText(value) ?? '';
     const expanded = text.replaceAll(
       /\$\$|\$\{(\w+)\}|\$(\w+)/g,
-      (all, braced?: string, bare?: string) => (all === '$$' ? '$' : valueOf(braced ?? bare!)),
+      (_, braced?: string, bare?: string) => {
+        const variable = braced ?? bare;
+        return variable === undefined ? '$' : valueOf(variable);
+      },
     );
-    const result = expand === false ? text : expanded;
-    values.set(name, isVariable(name, result) ? result : '');
-    return values.get(name)!;
+    const candidate = expand === false ? text : expanded;
+    const result = isVariable(name, candidate) ? candidate : '';
+    values.set(name, result);
+    return result;
   };
-  return Object.fromEntries(
-    [...given.keys()].flatMap((name) => (valueOf(name) === '' ? [] : [[name, valueOf(name)]])),
-  );
+
+  const variables = [...given.keys()].map((name) => [name, valueOf(name)] as const);
+  return Object.fromEntries(variables.filter(([, value]) => value !== ''));
 }
 
 /** The jobs whose artifacts this one gets: those that it names, or else those of earlier stages. */
 function artifactSources({ jobs, stages }: Pipeline, job: Table): string[] {
   const stageOf = ({ stage }: Table): number => stages.indexOf(asText(stage) ?? 'test');
   const named = job.dependencies ?? job.needs;
-  const needs = asList(named).flatMap((need) =>
-    table(need).artifacts === false ? [] : asTexts(table(need).job ?? need),
-  );
+  const needs = asList(named)
+    .filter((need) => table(need).artifacts !== false)
+    .flatMap((need) => asTexts(table(need).job ?? need));
+
   return jobs
-    .filter((other) => table(other.job.artifacts).paths !== undefined)
-    .filter((other) =>
-      named === undefined ? stageOf(other.job) < stageOf(job) : needs.includes(other.name),
-    )
+    .filter((other) => {
+      if (table(other.job.artifacts).paths === undefined) return false;
+      if (named === undefined) return stageOf(other.job) < stageOf(job);
+      return needs.includes(other.name);
+    })
     .map(({ name }) => name);
 }

@@ -13,14 +13,20 @@ export interface Variant {
   readonly jobs: readonly TranslatedJob[];
 }
 
+interface Candidate extends Variant {
+  /** The commands that can run here, without their settings. */
+  readonly commands: readonly string[];
+}
+
 /** GitHub's own limit. */
 const ROWS_MAX = 256;
 const CHOSEN_MAX = 16;
 /** Keys whose values divide a job's work, even if they only appear in an option or a variable. */
 const DIVIDES_WORK =
   /shard|partition|split|chunk|group|suite|task|package$|crate|project|workspace|module|toxenv/i;
+const OTHER_64_BIT = process.arch === 'arm64' ? 'x86_64' : 'aarch64|arm64';
 const OTHER_PROCESSOR = new RegExp(
-  `i[56]86|s390|powerpc|ppc|riscv|mips|wasm|musl|\\barm(?!64)|${process.arch === 'arm64' ? 'x86_64' : 'aarch64|arm64'}`,
+  `i[56]86|s390|powerpc|ppc|riscv|mips|wasm|musl|\\barm(?!64)|${OTHER_64_BIT}`,
 );
 const PREPARES_MACHINE = /\b(?:sudo|curl|wget|install|add|sed|GITHUB_(?:ENV|PATH|OUTPUT))\b/;
 /** Options with their values, assignments and versions. */
@@ -41,6 +47,7 @@ export function combinations(axes: Table): Table[] {
 export function matrixRows({ include, exclude, ...axes }: Table): Table[] {
   const all = Object.keys(axes).length === 0 ? [] : combinations(axes);
   const rows = all.filter((row) => !asList(exclude).some((pattern) => matches(row, pattern)));
+
   const added: Table[] = [];
   for (const entry of asList(include).map(table)) {
     const original = Object.fromEntries(Object.entries(entry).filter(([key]) => key in axes));
@@ -58,45 +65,22 @@ export function matrixRows({ include, exclude, ...axes }: Table): Table[] {
  * would repeat that work, and are named as left out.
  */
 export async function chooseRows(rows: readonly Variant[], tree: Tree): Promise<TranslatedJob[]> {
-  const variants: Variant[] = [];
-  const commands = new Map<Variant, string[]>();
+  const variants: Candidate[] = [];
   const usesDocker = new Map<string, boolean>();
-  for (const { row, jobs } of rows) {
-    const variant = {
-      row,
-      jobs: await Promise.all(jobs.map((job) => withComposeServices(job, tree))),
-    };
+  for (const { row, jobs: translated } of rows) {
+    const jobs = await Promise.all(translated.map((job) => withComposeServices(job, tree)));
     const runnable: TranslatedJob[] = [];
-    for (const job of rows.length === 1 ? [] : variant.jobs) {
-      runnable.push(await beforeDocker(job, tree, usesDocker));
+    if (rows.length > 1) {
+      for (const job of jobs) runnable.push(await beforeDocker(job, tree, usesDocker));
     }
-    variants.push(variant);
-    commands.set(variant, workOf({ row, jobs: runnable }));
+    variants.push({ row, jobs, commands: workOf({ row, jobs: runnable }) });
   }
 
-  const rank = (variant: Variant): number =>
-    variant.jobs.every(({ skip }) => skip !== undefined) ? -1 : commands.get(variant)!.length;
-  // Of two rows with the same work, the one that needs less preparation is more likely to run here.
-  const size = ({ row, jobs }: Variant): number =>
-    rowValues(row).length +
-    jobs.flatMap(({ steps, services }) => [
-      ...steps,
-      ...services.filter(({ kind }) => kind === 'command'),
-    ]).length;
-  const chosen: Variant[] = [];
-  const covered = new Set<string>();
-  for (const variant of variants.toSorted((a, b) => rank(b) - rank(a) || size(a) - size(b))) {
-    const isNew = commands.get(variant)!.some((command) => !covered.has(command));
-    if (chosen.length > 0 && (!isNew || chosen.length === CHOSEN_MAX)) continue;
-    chosen.push(variant);
-    for (const command of commands.get(variant)!) covered.add(command);
-  }
-
-  const jobs = chosen.flatMap(({ row, jobs: own }) =>
-    own.map((job) =>
-      chosen.length === 1 ? job : { ...job, name: `${job.name} (${describeRow(row)})` },
-    ),
-  );
+  const chosen = coverWork(variants);
+  const jobs = chosen.flatMap(({ row, jobs: own }) => {
+    if (chosen.length === 1) return own;
+    return own.map((job) => ({ ...job, name: `${job.name} (${describeRow(row)})` }));
+  });
   const others = variants.filter((variant) => !chosen.includes(variant));
   const [first, ...rest] = jobs;
   if (first === undefined || first.skip !== undefined || others.length === 0) return jobs;
@@ -104,14 +88,35 @@ export async function chooseRows(rows: readonly Variant[], tree: Tree): Promise<
   // A step that another chosen row runs is not left out.
   const running = new Set(jobs.flatMap(({ steps }) => steps.map(stepName)));
   const name = `${others.length} of ${variants.length} rows of its matrix`;
-  const reason = truncate(
-    `Skein runs ${chosen.map(({ row }) => describeRow(row)).join(' and ')}`,
-    200,
-  );
+  const chosenRows = chosen.map(({ row }) => describeRow(row)).join(' and ');
+  const reason = truncate(`Skein runs ${chosenRows}`, 200);
   return [{ ...first, omitted: [...first.omitted, { name, reason }] }, ...rest].map((job) => ({
     ...job,
     omitted: job.omitted.filter((omission) => !running.has(omission.name)),
   }));
+}
+
+/** Returns the best candidate, and then each that adds a command. */
+function coverWork(candidates: readonly Candidate[]): Candidate[] {
+  const rank = ({ jobs, commands }: Candidate): number =>
+    jobs.every(({ skip }) => skip !== undefined) ? -1 : commands.length;
+  // Of two rows with the same work, the one that needs less preparation is more likely to run here.
+  const size = ({ row, jobs }: Candidate): number =>
+    rowValues(row).length +
+    jobs.flatMap(({ steps, services }) => [
+      ...steps,
+      ...services.filter(({ kind }) => kind === 'command'),
+    ]).length;
+
+  const chosen: Candidate[] = [];
+  const covered = new Set<string>();
+  for (const candidate of candidates.toSorted((a, b) => rank(b) - rank(a) || size(a) - size(b))) {
+    const isNew = candidate.commands.some((command) => !covered.has(command));
+    if (chosen.length > 0 && (!isNew || chosen.length === CHOSEN_MAX)) continue;
+    chosen.push(candidate);
+    for (const command of candidate.commands) covered.add(command);
+  }
+  return chosen;
 }
 
 /** `known` has the answer for each script, because most are the same in all rows. */
@@ -133,40 +138,43 @@ async function beforeDocker(
 
 function workOf({ row, jobs }: Variant): string[] {
   if (OTHER_PROCESSOR.test(rowValues(row).join(' '))) return [];
-  const part = Object.entries(row).flatMap(([key, value]) =>
-    DIVIDES_WORK.test(key) ? rowValues(value) : [],
-  );
-  return jobs.flatMap(({ steps, env, skip }) =>
-    (skip === undefined ? steps : []).flatMap((step) => {
-      const lines = expandVariables(step.run, { ...env, ...step.env })
-        .replaceAll('\\\n', ' ')
-        .split('\n');
-      const words = lines.flatMap((line) =>
-        PREPARES_MACHINE.test(line) ? [] : (line.replaceAll(SETTINGS, '').match(/\S+/g) ?? []),
-      );
-      const isWork =
-        step.skip === undefined && words.length > 0 && !PREPARES_MACHINE.test(lines.at(-1)!);
-      return isWork ? JSON.stringify([part, step.directory, words]) : [];
-    }),
-  );
+  const part = Object.entries(row)
+    .filter(([key]) => DIVIDES_WORK.test(key))
+    .flatMap(([, value]) => rowValues(value));
+
+  const commands: string[] = [];
+  for (const { steps, env, skip } of jobs) {
+    if (skip !== undefined) continue;
+    for (const step of steps) {
+      if (step.skip !== undefined) continue;
+      const words = workWords(expandVariables(step.run, { ...env, ...step.env }));
+      if (words.length > 0) commands.push(JSON.stringify([part, step.directory, words]));
+    }
+  }
+  return commands;
+}
+
+/** The words of a script without its settings. Empty if it ends by preparing the machine. */
+function workWords(script: string): string[] {
+  const lines = script.replaceAll('\\\n', ' ').split('\n');
+  if (PREPARES_MACHINE.test(lines.at(-1)!)) return [];
+  return lines
+    .filter((line) => !PREPARES_MACHINE.test(line))
+    .flatMap((line) => line.replaceAll(SETTINGS, '').match(/\S+/g) ?? []);
 }
 
 function rowValues(value: unknown): string[] {
-  return isRecord(value)
-    ? Object.values(value).flatMap(rowValues)
-    : asList(value).flatMap((each) => asText(each) || []);
+  if (isRecord(value)) return Object.values(value).flatMap(rowValues);
+  return asList(value).flatMap((item) => asText(item) || []);
 }
 
-const describeRow = (row: Table): string =>
-  truncate(
-    rowValues(row)
-      .filter((value) => !value.includes('\0'))
-      .join(', '),
-    40,
-  );
+function describeRow(row: Table): string {
+  const values = rowValues(row).filter((value) => !value.includes('\0'));
+  return truncate(values.join(', '), 40);
+}
 
 function matches(value: unknown, pattern: unknown): boolean {
-  const unquoted = (each: unknown): string => JSON.stringify(each ?? null).replaceAll('"', '');
+  const unquoted = (data: unknown): string => JSON.stringify(data ?? null).replaceAll('"', '');
   if (!isRecord(pattern)) return unquoted(value) === unquoted(pattern);
   return Object.entries(pattern).every(([key, wanted]) => matches(table(value)[key], wanted));
 }
