@@ -36,15 +36,14 @@ import { replyCount } from '../agents/core/turns.ts';
 /** More checks than this, as in a large monorepo, would crowd the task out of the prompt. */
 const CHECKS_NAMED = 12;
 
+type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };
+type Fields<Payload, Name extends keyof Payload> = Mutable<Pick<Payload, Name>>;
+
 export function baselinePayload(run: work.RunRecord, now: number): work.BaselinePayload {
   const { spec, tip, tipTree = spec.baseTree, deadline } = run;
-  return {
-    ...checkFields(run),
-    commit: tip,
-    tree: tipTree,
-    budget: Math.max(0, deadline - now),
-    ...(spec.regenerate === undefined ? {} : { regenerate: spec.regenerate }),
-  };
+  const budget = Math.max(0, deadline - now);
+  const payload = { ...checkFields(run), commit: tip, tree: tipTree, budget };
+  return spec.regenerate === undefined ? payload : { ...payload, regenerate: spec.regenerate };
 }
 
 export function probePayload(
@@ -80,9 +79,15 @@ export function workspacePayload(
 
   const drafted = authorsTurn(task).findLast((attempt) => attempt.draft !== undefined);
   const draft = role === undefined ? undefined : (drafted?.draft ?? currentReproduction(task));
+  const earlierWork: Fields<work.WorkspacePayload, 'carry' | 'draft' | 'isCorrection'> = {};
+  if (from !== null && role === undefined && canResolve(run, task, agent)) {
+    earlierWork.carry = carrySettings(run, task);
+  }
+  if (draft !== undefined) earlierWork.draft = draft;
+  if (isCorrection || isRevision) earlierWork.isCorrection = true;
+
   const installOnline =
     mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline(tasks));
-
   return {
     ...runFields(run),
     task: task.spec.id,
@@ -90,11 +95,7 @@ export function workspacePayload(
     fence: attemptNumber,
     base,
     from,
-    ...(from !== null &&
-      role === undefined &&
-      canResolve(run, task, agent) && { carry: carrySettings(run, task) }),
-    ...(draft === undefined ? {} : { draft }),
-    ...(isCorrection || isRevision ? { isCorrection: true } : {}),
+    ...earlierWork,
     setup,
     sandbox,
     installOnline,
@@ -136,96 +137,133 @@ export function agentPayload(
     `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`,
   );
 
-  const previous = attempt.isEarly
-    ? undefined
-    : task.attempts.findLast((each) => each !== attempt && each.lane === undefined);
+  const lastFollowed = task.attempts.findLast(
+    (other) => other !== attempt && other.lane === undefined,
+  );
+  const previous = attempt.isEarly ? undefined : lastFollowed;
   // `applied` is false if the interrupted attempt's edits did not apply to the new workspace. The
   // agent's conversation (`session`) then describes files that are gone, so drop it.
   const editsLost = previous?.resumable === true && previous.change !== null && !workspace.applied;
   const session = editsLost ? null : task.session;
 
-  const hasRivals = taskRivals(agents, task.spec).length > 0;
-  const isRelevant = (earlier: work.AttemptRecord): boolean =>
-    earlier !== attempt &&
-    earlier.role === attempt.role &&
-    !attempt.isCandidate &&
-    (!attempt.isRevision || authorsTurn(task).includes(earlier)) &&
-    (!hasRivals || earlier.agent === attempt.agent);
-
-  const texts =
-    attempt.role === undefined
-      ? [resolutionText(task), conversationText(task)]
-      : [conversationForAuthor(task)];
-  const conversation = texts.filter((text) => text !== null).join('\n\n') || null;
-
-  // The change that conflicted has already corrected what failed before it.
-  const correctedUpTo = (task.conflict?.finished && attempt.resolves) ?? 0;
-  const failures = task.attempts
-    .filter((each) => each.failure !== '' && each.fence > correctedUpTo && isRelevant(each))
-    .map((each) => each.failure);
-
-  const asked = authorsQuestion(task);
-  const needed = dependencyResults(task.spec, tasks);
-  // The author of a reproduction gets no decisions at all, because a task that it needs may be an
-  // earlier fix of the same fault.
-  const dependencies =
-    attempt.role === undefined
-      ? needed
-      : { ...needed, results: needed.results.map(withoutDecisions) };
+  const visible = visibleAttempts(agents, task);
+  const dependencies = visibleDependencies(task, tasks);
+  const hasDependencies = task.spec.needs.length + dependencies.results.length > 0;
   const seesEarlierRuns =
     attempt.role === undefined && !attempt.isCandidate && task.follows === undefined;
-  const hasDecisions = dependencies.results.some(
-    ({ decisionRecord }) => (decisionRecord?.decisions.length ?? 0) > 0,
-  );
+  const earlierRuns = seesEarlierRuns ? task.spec.inherited?.earlier : undefined;
 
-  return {
+  const payload: Mutable<work.AgentPayload> = {
     ...runFields(run),
     task: withEarlierFailure(task.spec),
     fence: attempt.fence,
     agent,
     workspace: workspace.path,
-    ...(attempt.role === undefined ? {} : { role: attempt.role }),
+    ...(attempt.role && { role: attempt.role }),
     ...checksForAgent(run.spec),
-    ...(task.correcting === undefined
-      ? { failures }
-      : { failures: [task.correcting], isCorrection: true }),
-    ...(attempt.isRevision ? { isRevision: true, ...(asked && { question: asked.question }) } : {}),
+    ...feedbackFields(task, visible),
     session,
     budget: budgetFor(run, tasks, task, agent),
     sandbox,
     continues: previous?.resumable === true && (workspace.applied || session !== null),
-    ...(mayAsk(run, task) ? { mayAsk: true } : {}),
-    ...(findQuestions(task).length > 0 && { isAnswering: true }),
-    ...(conversation === null ? {} : { conversation }),
+    ...conversationFields(run, task),
     ...attachmentFields(run, task),
-    ...(task.spec.needs.length + dependencies.results.length === 0 ? {} : { dependencies }),
-    ...earlierField(
-      task.attempts.filter(isRelevant),
-      seesEarlierRuns ? task.spec.inherited?.earlier : undefined,
-    ),
-    ...(agent.kind === 'model' || hasDecisions
-      ? { commits: { run: run.spec.base, attempt: attempt.base } }
-      : {}),
+    ...(hasDependencies && { dependencies }),
+    ...earlierField(visible, earlierRuns),
   };
+
+  const hasDecisions = dependencies.results.some(
+    ({ decisionRecord }) => (decisionRecord?.decisions.length ?? 0) > 0,
+  );
+  if (agent.kind === 'model' || hasDecisions) {
+    payload.commits = { run: run.spec.base, attempt: attempt.base };
+  }
+  return payload;
+}
+
+/** The earlier attempts whose errors and decisions the task's last attempt may see. */
+function visibleAttempts(
+  agents: work.RunSpec['agents'],
+  task: work.TaskRecord,
+): work.AttemptRecord[] {
+  const attempt = lastAttempt(task);
+  if (attempt.isCandidate) return [];
+
+  const hasRivals = taskRivals(agents, task.spec).length > 0;
+  return task.attempts.filter(
+    (earlier) =>
+      earlier !== attempt &&
+      earlier.role === attempt.role &&
+      (!attempt.isRevision || authorsTurn(task).includes(earlier)) &&
+      (!hasRivals || earlier.agent === attempt.agent),
+  );
+}
+
+function visibleDependencies(
+  task: work.TaskRecord,
+  tasks: ReadonlyMap<string, work.TaskRecord>,
+): work.Dependencies {
+  const needed = dependencyResults(task.spec, tasks);
+  if (lastAttempt(task).role === undefined) return needed;
+  // The author of a reproduction gets no decisions at all, because a task that it needs may be an
+  // earlier fix of the same fault.
+  return { ...needed, results: needed.results.map(withoutDecisions) };
+}
+
+/** Tells the agent what went wrong before, and whether it corrects or revises a reproduction. */
+function feedbackFields(task: work.TaskRecord, visible: readonly work.AttemptRecord[]) {
+  const { resolves, isRevision } = lastAttempt(task);
+  // The change that conflicted has already corrected what failed before it.
+  const correctedUpTo = (task.conflict?.finished && resolves) ?? 0;
+  const failures = visible
+    .filter((earlier) => earlier.failure !== '' && earlier.fence > correctedUpTo)
+    .map(({ failure }) => failure);
+
+  const fields: Fields<work.AgentPayload, 'failures' | 'isCorrection' | 'isRevision' | 'question'> =
+    { failures };
+  if (task.correcting !== undefined) {
+    fields.failures = [task.correcting];
+    fields.isCorrection = true;
+  }
+  if (isRevision) {
+    fields.isRevision = true;
+    const asked = authorsQuestion(task);
+    if (asked) fields.question = asked.question;
+  }
+  return fields;
+}
+
+function conversationFields(run: work.RunRecord, task: work.TaskRecord) {
+  const isAuthor = lastAttempt(task).role !== undefined;
+  const texts = isAuthor
+    ? [conversationForAuthor(task)]
+    : [resolutionText(task), conversationText(task)];
+  const conversation = texts.filter((text) => text !== null).join('\n\n');
+
+  const fields: Fields<work.AgentPayload, 'mayAsk' | 'isAnswering' | 'conversation'> = {};
+  if (mayAsk(run, task)) fields.mayAsk = true;
+  if (findQuestions(task).length > 0) fields.isAnswering = true;
+  if (conversation !== '') fields.conversation = conversation;
+  return fields;
 }
 
 /** The checks that an agent's prompt names, and the services that it needs to run them. */
 export function checksForAgent(
   spec: Pick<work.RunSpec, 'checks' | 'access'>,
 ): Pick<work.AgentPayload, 'checks' | 'checksOmitted' | 'services'> {
-  // An agent has the network, so it is not told to run a step that may publish something.
-  const checks = spec.checks.filter(
-    ({ step, kind, command }) =>
-      step === undefined ||
-      (!/[\n;|&]|\{\w+:/.test(command) && (kind !== 'build' || /\bbuild$/.test(command))),
-  );
-  return {
-    checks: checks
-      .slice(0, CHECKS_NAMED)
-      .map(({ name, command, directory }) => ({ name, command, directory })),
-    ...(checks.length > CHECKS_NAMED ? { checksOmitted: checks.length - CHECKS_NAMED } : {}),
-    ...servicesField(spec),
-  };
+  const checks = spec.checks.filter(isSafeForAgent);
+  const named = checks
+    .slice(0, CHECKS_NAMED)
+    .map(({ name, command, directory }) => ({ name, command, directory }));
+  const checksOmitted = checks.length - named.length;
+  return { checks: named, ...(checksOmitted > 0 && { checksOmitted }), ...servicesField(spec) };
+}
+
+/** An agent has the network, so it is not told to run a step that may publish something. */
+function isSafeForAgent({ step, kind, command }: work.CheckSpec): boolean {
+  if (step === undefined) return true;
+  const isPlainCommand = !/[\n;|&]|\{\w+:/.test(command);
+  return isPlainCommand && (kind !== 'build' || /\bbuild$/.test(command));
 }
 
 /** An agent gets the services of the tests, or else those of any check. */
@@ -235,19 +273,17 @@ function servicesField({
 }: Pick<work.RunSpec, 'checks' | 'access'>): Pick<work.AgentPayload, 'services'> {
   const withServices = checks.filter(({ job }) => (job?.services.length ?? 0) > 0);
   const check = withServices.find(({ kind }) => kind === 'tests') ?? withServices.at(-1);
-  if (
-    check === undefined &&
-    (access?.privateServices ?? access?.composeServices ?? []).length === 0
-  ) {
-    return {};
-  }
-  return { services: { checks: check === undefined ? [] : [check], ...(access && { access }) } };
+  const configured = access?.privateServices ?? access?.composeServices ?? [];
+  if (check === undefined && configured.length === 0) return {};
+
+  const services = { checks: check === undefined ? [] : [check] };
+  return { services: access ? { ...services, access } : services };
 }
 
 /**
  * Builds the payload that collects the agent's diff from its workspace and screens it.
  *
- * `guards` are the check commands of landed and queued tasks. If a task claims a file by name,
+ * `guards` are the check commands of ready and queued tasks. If a task claims a file by name,
  * edits to that file are normally exempt from review. `waivesNothing` turns the exemption off, for
  * merges and for tasks that a person added to a live run (`addedBy`).
  */
@@ -257,55 +293,53 @@ export function takePayload(
   task: TakingTask,
 ): work.TakePayload {
   const { fence: attemptNumber, base, role, agent, editedBy, resolves } = lastAttempt(task);
-  const { merge, conflict } = task;
-  const earlier = tasks.filter(({ state, landing }) => state === READY || landing !== null);
-  const isRevised = conflict?.finished?.replies !== replyCount(task);
-  const answers = collectAnswers(task);
+  const { conflict } = task;
 
-  return {
+  const origin: Fields<
+    work.TakePayload,
+    'reproductionBy' | 'isEdit' | 'waivesNothing' | 'holdsUnclaimed'
+  > = {};
+  if (role !== undefined) origin.reproductionBy = agent;
+  if (editedBy !== undefined) origin.isEdit = true;
+  if (task.addedBy !== undefined) origin.waivesNothing = true;
+  if (isAmended(task)) origin.holdsUnclaimed = true;
+
+  const earlier = tasks.filter(({ state, landing }) => state === READY || landing !== null);
+  const payload: Mutable<work.TakePayload> = {
     ...runFields(run),
     task: task.spec.id,
     fence: attemptNumber,
     workspace: task.workspace,
     base,
     spec: task.spec,
-    ...(role === undefined ? {} : { reproductionBy: agent }),
-    ...(editedBy === undefined ? {} : { isEdit: true }),
-    ...(task.addedBy === undefined ? {} : { waivesNothing: true }),
-    ...(isAmended(task) ? { holdsUnclaimed: true } : {}),
+    ...origin,
     checks: run.spec.checks,
     guards: guardChecks(earlier).map(({ command }) => command),
-    ...(run.spec.regenerate === undefined ? {} : { derived: run.spec.regenerate.paths }),
-    ...(conflict &&
-      resolves !== undefined && {
-        resolves: {
-          ...carrySettings(run, task),
-          change: conflict.change,
-          ...(isRevised && { isRevised }),
-        },
-      }),
-    ...(answers && { answers }),
-    ...(conflict?.approved &&
-      role === undefined && {
-        approved: conflict.approved.change,
-        approvedReasons: conflict.approved.approval.reasons,
-      }),
-    ...(isPick(task) && { spec: { ...task.spec, claims: pickClaims(tasks, task) } }),
-    ...(merge?.prepared === undefined || isPick(task)
-      ? {}
-      : {
-          merge: {
-            commit: merge.commit,
-            onto: merge.prepared.onto,
-            ...(merge.prepared.combines && {
-              attributes: run.spec.base,
-              combines: merge.prepared.combines,
-            }),
-          },
-          spec: { ...task.spec, claims: mergeClaims(tasks) },
-          waivesNothing: true,
-        }),
   };
+  if (run.spec.regenerate !== undefined) payload.derived = run.spec.regenerate.paths;
+
+  if (conflict && resolves !== undefined) {
+    const resolution = { ...carrySettings(run, task), change: conflict.change };
+    const isRevised = conflict.finished?.replies !== replyCount(task);
+    payload.resolves = isRevised ? { ...resolution, isRevised } : resolution;
+  }
+  const answers = collectAnswers(task);
+  if (answers) payload.answers = answers;
+  if (conflict?.approved && role === undefined) {
+    payload.approved = conflict.approved.change;
+    payload.approvedReasons = conflict.approved.approval.reasons;
+  }
+
+  if (isPick(task)) {
+    payload.spec = { ...task.spec, claims: pickClaims(tasks, task) };
+  } else if (task.merge?.prepared !== undefined) {
+    const { onto, combines } = task.merge.prepared;
+    const merge = { commit: task.merge.commit, onto };
+    payload.merge = combines ? { ...merge, attributes: run.spec.base, combines } : merge;
+    payload.spec = { ...task.spec, claims: mergeClaims(tasks) };
+    payload.waivesNothing = true;
+  }
+  return payload;
 }
 
 /**
@@ -320,7 +354,7 @@ export function vetPayload(
 ): work.VetPayload {
   const { blob, unstable, serial } = run.baseline!;
   const { fence: attemptNumber, base, agent, baseline = blob } = lastAttempt(task);
-  return {
+  const payload = {
     ...checkFields(run),
     task: task.spec,
     fence: attemptNumber,
@@ -333,10 +367,11 @@ export function vetPayload(
     baseline,
     unstable: [...unstable, ...(task.merge?.prepared?.unstable ?? [])],
     serial,
-    ...(run.spec.regenerate === undefined && committedReproduction(task) === undefined
-      ? {}
-      : { regenerates: true }),
   };
+
+  const regenerates =
+    run.spec.regenerate !== undefined || committedReproduction(task) !== undefined;
+  return regenerates ? { ...payload, regenerates } : payload;
 }
 
 export function reviewerPayload(
@@ -347,15 +382,12 @@ export function reviewerPayload(
 ): work.ReviewerPayload {
   const { setup, sandbox } = run.spec;
   const { fence: attemptNumber, base, change, patch, assessment } = lastAttempt(task);
-  const draft = findEarlierReview(task)?.tests;
-  const accounted = accountedHunks(task.attempts);
   const conversation = conversationText(task);
-  return {
+  const text = conversation === null ? task.spec.text : `${task.spec.text}\n\n${conversation}`;
+
+  const payload: Mutable<work.ReviewerPayload> = {
     ...runFields(run),
-    task:
-      conversation === null
-        ? task.spec
-        : { ...task.spec, text: `${task.spec.text}\n\n${conversation}` },
+    task: { ...task.spec, text },
     fence: attemptNumber,
     agent: reviewer,
     budget: budgetFor(run, tasks, task, reviewer),
@@ -368,9 +400,13 @@ export function reviewerPayload(
     ...checksForAgent(run.spec),
     requirements: requirementsLeft(assessment?.measured),
     installOnline: mayInstallOnline(run, task.spec),
-    ...(draft && { draft }),
-    ...(accounted.length > 0 && { accounted }),
   };
+
+  const draft = findEarlierReview(task)?.tests;
+  if (draft) payload.draft = draft;
+  const accounted = accountedHunks(task.attempts);
+  if (accounted.length > 0) payload.accounted = accounted;
+  return payload;
 }
 
 function attachmentFields(
@@ -378,10 +414,10 @@ function attachmentFields(
   { messages = [] }: work.TaskRecord,
 ): Pick<work.AgentPayload, 'attachments' | 'images'> {
   const images = [spec, ...messages].flatMap((source) => source.images ?? []);
-  return {
-    ...(spec.attachments !== undefined && { attachments: spec.attachments }),
-    ...(images.length > 0 && { images }),
-  };
+  const fields: Fields<work.AgentPayload, 'attachments' | 'images'> = {};
+  if (spec.attachments !== undefined) fields.attachments = spec.attachments;
+  if (images.length > 0) fields.images = images;
+  return fields;
 }
 
 /** What the cost limits have left for the agent that now starts on `task`. */

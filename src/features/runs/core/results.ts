@@ -1,7 +1,7 @@
 /**
- * Builds the results of landed tasks, which are passed to the tasks that depend on them. A result
- * uses only fields that are written when the task lands, so it never changes. Also selects the
- * decisions of earlier attempts for a task's next one.
+ * Builds the results of ready tasks, which are passed to the tasks that depend on them. A result
+ * uses only fields that are written when the task becomes ready, so it never changes. Also selects
+ * the decisions of earlier attempts for a task's next one.
  */
 import type { work } from '../contracts/index.ts';
 import { READY } from '../contracts/stored-names.ts';
@@ -16,7 +16,7 @@ const WHY_CHARS_MAX = 300;
 const WHOLE_CHARS_MAX = 32 * 1024;
 const RESULTS_CHARS_MAX = 48 * 1024;
 
-/** Returns the task's result, or null if it has not landed. Failing checks are listed first. */
+/** Returns the task's result, or null if it is not ready. Failing checks are listed first. */
 export function readyTaskResult(task: work.TaskRecord): work.TaskResult | null {
   const { spec, state, commit, verdicts, verifiedBy = [] } = task;
   if (state !== READY || commit === null) return null;
@@ -26,15 +26,16 @@ export function readyTaskResult(task: work.TaskRecord): work.TaskResult | null {
     .slice(0, CHECKS_MAX)
     .map(({ check, status }) => ({ check, status }));
   const change = task.landedChange ?? changeOfAttempt(task);
-  const landed = task.attempts.find(({ outcome }) => outcome === READY);
+
+  const ready = task.attempts.find(({ outcome }) => outcome === READY);
   // The decisions of a resolved change were made before its conflict.
   const resolved = task.attempts.find(
-    ({ fence, outcome }) => fence === landed?.resolves && outcome === 'conflict',
+    (attempt) => attempt.fence === ready?.resolves && attempt.outcome === 'conflict',
   );
-  const { decisionRecord } =
-    (resolved?.decisionRecord?.status === 'stated' ? resolved : landed) ?? {};
+  const decider = resolved?.decisionRecord?.status === 'stated' ? resolved : ready;
+  const decisionRecord = decider?.decisionRecord;
 
-  return {
+  const result = {
     task: spec.id,
     title: spec.title,
     commit,
@@ -42,8 +43,8 @@ export function readyTaskResult(task: work.TaskRecord): work.TaskResult | null {
     checks,
     checksOmitted: verdicts.length - checks.length,
     verifiedBy,
-    ...(decisionRecord === undefined ? {} : { decisionRecord }),
   };
+  return decisionRecord === undefined ? result : { ...result, decisionRecord };
 }
 
 /**
@@ -55,27 +56,28 @@ export function dependencyResults(
   { needs, inherited }: work.TaskSpec,
   tasks: ReadonlyMap<string, work.TaskRecord>,
 ): work.Dependencies {
-  const own = [...new Set(needs)].flatMap((id) =>
-    tasks.has(id) ? (readyTaskResult(tasks.get(id)!) ?? []) : [],
-  );
+  const own = [...new Set(needs)]
+    .flatMap((id) => tasks.get(id) ?? [])
+    .flatMap((task) => readyTaskResult(task) ?? []);
   const all = [...own, ...(inherited?.results ?? [])];
 
   const results: work.TaskResult[] = [];
   let chars = 0;
   for (const whole of all) {
-    const result =
-      chars + JSON.stringify(whole).length <= WHOLE_CHARS_MAX ? whole : withoutLists(whole);
+    const fitsWhole = chars + JSON.stringify(whole).length <= WHOLE_CHARS_MAX;
+    const result = fitsWhole ? whole : withoutLists(whole);
     chars += JSON.stringify(result).length;
     if (chars > RESULTS_CHARS_MAX) break;
     results.push(result);
   }
+
   return {
     results,
     resultsOmitted: (inherited?.resultsOmitted ?? 0) + all.length - results.length,
   };
 }
 
-/** Adds to each task of a landed batch a summary of what its commit changed. */
+/** Adds to each task of a ready batch a summary of what its commit changed. */
 export function withChanges(
   batch: readonly QueuedTask[],
   changes: work.LandedChanges = [],
@@ -96,7 +98,7 @@ export function withoutDecisions(result: work.TaskResult): work.TaskResult {
 }
 
 /**
- * Returns the payload field with the decisions of these attempts, none of which has landed.
+ * Returns the payload field with the decisions of these attempts, none of which became ready.
  * `before` is from earlier runs.
  */
 export function earlierField(
@@ -104,19 +106,21 @@ export function earlierField(
   before?: work.AgentPayload['earlier'],
 ): Pick<work.AgentPayload, 'earlier'> {
   const own = earlier.flatMap((attempt): work.EarlierDecisions[] => {
-    const { fence, agent, decisionRecord } = attempt;
+    const { fence: attemptNumber, agent, decisionRecord } = attempt;
     if (decisionRecord?.status !== 'stated') return [];
-    return [{ attempt: fence, agent, landed: false, why: whyNotReady(attempt), decisionRecord }];
+    const why = whyNotReady(attempt);
+    return [{ attempt: attemptNumber, agent, landed: false, why, decisionRecord }];
   });
 
   const all = [...(before?.attempts ?? []), ...own];
+  if (all.length === 0) return {};
+
   const attempts = all.slice(-EARLIER_MAX);
-  return all.length === 0
-    ? {}
-    : { earlier: { attempts, omitted: (before?.omitted ?? 0) + all.length - attempts.length } };
+  const omitted = (before?.omitted ?? 0) + all.length - attempts.length;
+  return { earlier: { attempts, omitted } };
 }
 
-const WHY_NOT_LANDED: Partial<Record<work.AttemptRecord['outcome'], string>> = {
+const WHY_NOT_READY: Partial<Record<work.AttemptRecord['outcome'], string>> = {
   'agent-failed': 'the agent failed',
   asked: 'the agent asked a question',
   conflict: 'its change had a merge conflict',
@@ -130,12 +134,10 @@ const WHY_NOT_LANDED: Partial<Record<work.AttemptRecord['outcome'], string>> = {
 };
 
 function whyNotReady({ outcome, violations: [violation], failure }: work.AttemptRecord): string {
-  const cause =
-    outcome === 'agent-failed' && failure !== '' ? failure.split('\n')[0] : WHY_NOT_LANDED[outcome];
-  const why =
-    cause ??
-    (violation === undefined ? outcome : `rejected, ${violation.rule}: ${violation.detail}`);
-  return truncateAfter(why, WHY_CHARS_MAX, ' [cut]');
+  let why = WHY_NOT_READY[outcome];
+  if (outcome === 'agent-failed' && failure !== '') [why] = failure.split('\n');
+  if (violation !== undefined) why ??= `rejected, ${violation.rule}: ${violation.detail}`;
+  return truncateAfter(why ?? outcome, WHY_CHARS_MAX, ' [cut]');
 }
 
 function withoutLists(result: work.TaskResult): work.TaskResult {
@@ -157,7 +159,7 @@ export function withoutFiles(result: work.TaskResult): work.TaskResult {
 }
 
 /**
- * Summarizes the change from the landed attempt. This is the fallback for a task whose record has
+ * Summarizes the change from the ready attempt. This is the fallback for a task whose record has
  * no summary, as when its commit could not be read. It lists the changed files, but not the
  * signatures of changed declarations.
  */

@@ -133,76 +133,46 @@ export class Attempts {
    * for a first attempt, 2 for the same agent's retry and 3 for a fresh start. `again` is the
    * earlier attempt whose diff a retry continues from.
    */
-  start(
-    task: RunnableTask,
-    { agent, tier, again, why, role, round: candidates }: Route,
-    budget: number | null,
-  ): void {
-    const run = this.#state.active;
-    const { spec, tip, tipBaseline } = run;
-    const attemptNumber = task.fence + 1;
-    const hasRivals = this.#state.hasRivals(task);
-    const round = hasRivals ? currentRound(spec.agents, task) : (candidates ?? null);
+  start(task: RunnableTask, route: Route, budget: number | null): void {
+    const { agent, tier, again, why, role, round: candidates } = route;
     const { edit = null, slot = 0 } = task;
+    const run = this.#state.active;
+    const hasRivals = this.#state.hasRivals(task);
+    const round = hasRivals ? currentRound(run.spec.agents, task) : (candidates ?? null);
 
-    // For a merge task, the result of git's own merge: the merge commit (`base`), and a commit with
-    // the conflict markers (`start`).
-    const merged = task.merge?.prepared;
-    const written = role === undefined ? undefined : reproductionBase(task);
-    const base = written?.base ?? merged?.base ?? edit?.base ?? round?.base ?? tip;
-
-    const previousAttempt = task.attempts.at(-1);
-    const isSameRole = previousAttempt?.role === role;
-    const resumed = previousAttempt?.resumable === true && isSameRole ? previousAttempt : null;
-    const conflict =
-      role === undefined && edit === null && canResolve(run, task, agent)
-        ? task.conflict
-        : undefined;
+    const { base, baseline } = baseOfAttempt(run, task, role, round);
+    const { from, resumed, conflict } = workToContinue(run, task, route, round);
     const conflicted = task.attempts.find((earlier) => earlier.fence === conflict?.fence) ?? null;
-    // An attempt that was interrupted and left no edits is repeated from the work that it was
-    // given.
-    const repeated =
-      previousAttempt?.outcome === 'interrupted' && isSameRole && round === null
-        ? previousAttempt.from
-        : undefined;
-    // The commit whose edits the workspace starts with, or null for a clean tree.
-    const from =
-      (edit ?? resumed ?? again)?.change ??
-      repeated ??
-      conflict?.change ??
-      (isPick(task) ? null : merged?.start) ??
-      null;
 
-    const baselineOfBase =
-      base === tip ? tipBaseline?.blob : (written ?? previousAttempt)?.baseline;
-    const baseline = merged?.baseline.blob ?? baselineOfBase;
-    const attempt = {
-      ...newAttempt({ fence: attemptNumber, agent, base, tier, budget }, this.#state.now),
-      ...(baseline === undefined ? {} : { baseline }),
-      ...(why === undefined ? {} : { route: why }),
-      ...(role === undefined ? {} : { role }),
-      ...(role === undefined && slot > 0 ? { slot } : {}),
-      ...(task.correcting === undefined ? {} : { isCorrection: true as const }),
-      ...(task.revision === 'writing' ? { isRevision: true as const } : {}),
-      ...(candidates === undefined ? {} : { isCandidate: true as const }),
-      ...coauthorsField(run, agent, resumed ?? again ?? conflicted),
-      ...(from !== null && { from }),
-      ...(conflict && { resolves: conflict.fence }),
-      ...(edit === null ? {} : { editedBy: edit.by, cost: 0 }),
-    };
+    const start = { fence: task.fence + 1, agent, base, tier, budget };
+    const attempt = { ...newAttempt(start, this.#state.now) };
+    if (baseline !== undefined) attempt.baseline = baseline;
+    if (why !== undefined) attempt.route = why;
+    if (role !== undefined) attempt.role = role;
+    else if (slot > 0) attempt.slot = slot;
+    if (task.correcting !== undefined) attempt.isCorrection = true;
+    if (task.revision === 'writing') attempt.isRevision = true;
+    if (candidates !== undefined) attempt.isCandidate = true;
+    Object.assign(attempt, coauthorsField(run, agent, resumed ?? again ?? conflicted));
+    if (from !== null) attempt.from = from;
+    if (conflict) attempt.resolves = conflict.fence;
+    if (edit !== null) {
+      attempt.editedBy = edit.by;
+      attempt.cost = 0;
+    }
 
     // Keep the agent's session in three cases:
     // - The same agent continues its own work.
     // - This is the first attempt of a follow-up task, which inherited the session of the original
     //   task.
     // - The previous attempt was an automatic merge, which left that inherited session unused.
+    const previousAttempt = task.attempts.at(-1);
     const continuesWork =
       resumed !== null || conflicted === previousAttempt || (tier === 2 && !hasRivals);
-    const continuesOwnWork = continuesWork && previousAttempt?.agent === agent && isSameRole;
-    const inheritsSession =
-      previousAttempt === undefined
-        ? task.follows !== undefined
-        : previousAttempt.automatic === true;
+    const continuesOwnWork =
+      continuesWork && previousAttempt?.agent === agent && previousAttempt.role === role;
+    const startsFollowUp = previousAttempt === undefined && task.follows !== undefined;
+    const inheritsSession = startsFollowUp || previousAttempt?.automatic === true;
     const session = continuesOwnWork || inheritsSession ? task.session : null;
 
     const next = { ...toPreparing(task, attempt), session, round: round && { ...round, base } };
@@ -249,7 +219,7 @@ export class Attempts {
 
   /**
    * Handles the result of git's merge. A clean merge is queued for landing. If there are conflicts,
-   * or a person's reply or edits are waiting, the task becomes ready for another attempt instead.
+   * or a person's reply or edits are waiting, the task waits for another attempt instead.
    */
   #onMerged(task: PreparingTask, merge: work.TaskMerge, result: work.BaselineResult): void {
     const prepared = {
@@ -261,27 +231,21 @@ export class Attempts {
     const attempt = { ...lastAttempt(task), base, change: start, baseline: result.blob };
     const next = { ...withAttempt(task, attempt), merge: { ...merge, prepared }, errors: 0 };
 
-    const merged = {
-      merging: merge.commit,
-      conflicts: conflictsTotal,
-      against: result.blob.sha256,
-    };
     const body = {
       run: this.#state.active.spec.run,
       task: task.spec.id,
       fence: attempt.fence,
-      ...merged,
+      merging: merge.commit,
+      conflicts: conflictsTotal,
+      against: result.blob.sha256,
     };
     this.#state.effects.audit({ kind: 'decision', body });
 
     const endedAt = this.#state.now;
     if (conflictsTotal === 0 && pickedFrom === undefined) {
       if (!hasPendingInput(task)) return this.#state.enqueue(next, attempt);
-      return this.#state.putTask(
-        toRunnable(withAttempt(next, { ...attempt, outcome: 'continued', endedAt }), {
-          detail: '',
-        }),
-      );
+      const continued = withAttempt(next, { ...attempt, outcome: 'continued', endedAt });
+      return this.#state.putTask(toRunnable(continued, { detail: '' }));
     }
 
     const conflict = { files: conflicts, filesTotal: conflictsTotal, with: [] };
@@ -306,6 +270,7 @@ export class Attempts {
         detail: 'the run stopped before the agent began',
       });
     }
+
     // A reply ends the round of candidates or a correction, and the best change so far continues
     // with it.
     const endsRound =
@@ -338,14 +303,10 @@ export class Attempts {
   ): void {
     const { tasks, active } = this.#state;
     const attempt = lastAttempt(task);
-    const earlier = task.attempts.findLast(({ change }) => change === marked.change) ?? {
-      ...attempt,
-      change: marked.change,
-    };
-    const conflict = {
-      ...(task.conflict ?? newConflict(tasks, task, earlier, marked.files, null)),
-      marked,
-    };
+    const recorded = task.attempts.findLast(({ change }) => change === marked.change);
+    const earlier = recorded ?? { ...attempt, change: marked.change };
+    const known = task.conflict ?? newConflict(tasks, task, earlier, marked.files, null);
+    const conflict = { ...known, marked };
     const conflicted = { ...withAttempt(task, { ...attempt, resolves: conflict.fence }), conflict };
 
     const mustWait =
@@ -384,12 +345,8 @@ export class Attempts {
     const isTooLate =
       why === '' && (this.#state.run?.phase === 'draining' || task?.cancelledBy !== undefined);
     if (task !== undefined && isDispatched && !isTooLate) {
-      this.#state.putTask(
-        withProgress(task, attemptNumber, {
-          state: why === '' ? 'working' : 'preparing',
-          detail: why,
-        }),
-      );
+      const state = why === '' ? 'working' : 'preparing';
+      this.#state.putTask(withProgress(task, attemptNumber, { state, detail: why }));
     }
 
     // If the run began to stop after the agent was dispatched, do not let the agent start.
@@ -445,59 +402,108 @@ export class Attempts {
    * the workspace no longer exists.
    */
   onTake(task: TakingTask, outcome: ActivityOutcome<work.TakeResult | null>): void {
-    if (outcome.status !== 'done') {
-      // The run is being cancelled. The agent's work is paid for and still in its workspace, so
-      // keep it to be collected later.
-      if (this.#state.active.cancelling) return this.#state.putTask(toRunnable(task));
+    if (outcome.status !== 'done') return this.#takingStopped(task, outcome);
 
-      const errors = task.errors + 1;
-      const shouldRetry =
-        outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
-      if (shouldRetry && errors < ERRORS_MAX) return this.take({ ...task, errors });
-      return lastAttempt(task).resumable === true
-        ? this.#onInterruptedEditsCollected(task, null)
-        : this.#abandon(task, outcome);
-    }
-
-    if (lastAttempt(task).resumable === true) {
-      return this.#onInterruptedEditsCollected(task, outcome.value);
-    }
-    if (outcome.value === null) {
+    const attempt = lastAttempt(task);
+    const diff = outcome.value;
+    if (attempt.resumable === true) return this.#onInterruptedEditsCollected(task, diff);
+    if (diff === null) {
       return this.#abandon(task, {
         status: 'unknown',
         detail: "the agent's changes were lost because its workspace no longer exists",
       });
     }
 
-    const attempt = lastAttempt(task);
-    if (attempt.failure === '') this.#state.failing.recordSuccess(attempt.agent);
-    if (attempt.role !== undefined) return this.#reproductions.onTake(task, outcome.value);
+    const hasAgentFailed = attempt.failure !== '';
+    if (!hasAgentFailed) this.#state.failing.recordSuccess(attempt.agent);
+    if (attempt.role !== undefined) return this.#reproductions.onTake(task, diff);
 
-    const {
-      commit,
-      files,
-      filesTotal,
+    const { review, diffViolations, inherited } = this.#screeningFindings(task, diff);
+    const violations = [...attempt.violations, ...diffViolations].slice(0, VIOLATIONS_MAX);
+    const { commit, files, filesTotal, patch, flagged, altersChecks = false } = diff;
+    const taken: work.AttemptRecord = {
+      ...attempt,
+      // A change with a secret must not appear in reports or be the start of a retry.
+      change: hasSecret(violations) ? null : commit,
+      review,
+      ...(flagged && { flagged }),
+      ...collectionNotes(diff),
+      altersChecks,
       patch,
-      flagged,
-      leftOut,
-      unresolved,
-      altersChecks = false,
-    } = outcome.value;
-    const screeningHolds = screeningReasons(
-      this.#state.active,
-      this.#state.tasks,
-      attempt,
-      outcome.value,
-    );
+      files: files.slice(0, attemptShare(task.spec, FILES_IN_RECORD)),
+      filesTotal,
+      violations,
+    };
+
+    // If a person sent a message along with their edits, the message is for the agent. Mark it as a
+    // new reply, so that the agent continues from those edits.
+    let next = withAttempt(task, taken);
+    if (attempt.editedBy !== undefined) {
+      next = { ...next, edit: null, hasNewReply: unreadReplies(task).length > 0 };
+    }
+
+    const run = this.#state.active;
+    if (onlyEmpty(violations) && awaitsReply(run, task, diff)) {
+      return this.#retries.awaitReply(next, taken);
+    }
+    if (task.conflict !== undefined && ignoresConflicts(run, attempt, diff)) {
+      return this.#conflicts.restart(task, task.conflict);
+    }
+    const proposesNothing = !hasAgentFailed && violations.length > 0 && onlyEmpty(violations);
+    if (allowsEmptyChange(task.spec) && proposesNothing) {
+      return this.#retries.noChangeFound(next, taken);
+    }
+
+    // An agent that failed and changed nothing is reported with its own error.
+    if (hasAgentFailed && onlyEmpty(violations)) {
+      return this.#retries.attemptFailed(next, taken, 'agent-failed', [], attempt.failure);
+    }
+    if (hasAgentFailed || violations.length > 0) {
+      const rejectionText =
+        diffViolations.length > 0 ? failureText({ violations: diffViolations }) : '';
+      const failure = [attempt.failure, rejectionText].filter((part) => part !== '').join('\n\n');
+      return this.#retries.attemptFailed(next, taken, 'refused', violations, failure);
+    }
+
+    const feedback = lossFeedback(run, task, attempt, diff);
+    if (feedback !== null) return this.#conflicts.sendBack(next, { ...taken, ...feedback });
+
+    const payload = vetPayload(run, task, diff);
+    const vetting = toVetting(withAttempt(next, { ...taken, ...inherited }));
+    this.#state.perform(vetting, 'vet', 'work.vet', 'idempotent', payload);
+  }
+
+  /** Handles a collection of the diff that did not complete. */
+  #takingStopped(task: TakingTask, outcome: ActivityOutcome): void {
+    // The run is being cancelled. The agent's work is paid for and still in its workspace, so keep
+    // it to be collected later.
+    if (this.#state.active.cancelling) return this.#state.putTask(toRunnable(task));
+
+    const errors = task.errors + 1;
+    const shouldRetry =
+      outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
+    if (shouldRetry && errors < ERRORS_MAX) this.take({ ...task, errors });
+    else if (lastAttempt(task).resumable === true) this.#onInterruptedEditsCollected(task, null);
+    else this.#abandon(task, outcome);
+  }
+
+  /**
+   * Returns the reasons to hold the diff for review, the violations that reject it, and the other
+   * fields that a conflict's resolution inherits.
+   */
+  #screeningFindings(task: TakingTask, diff: work.TakeResult) {
+    const { active: run, tasks } = this.#state;
+    const attempt = lastAttempt(task);
+    const screeningHolds = screeningReasons(run, tasks, attempt, diff);
     // If the agent's last message admits to unfinished work, hold the change. This applies only to
     // user-written (`given`) tasks, because a goal evaluates its own tasks.
     const admissions =
-      task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
-    const ownReasons = [...screeningHolds, ...admissions, ...(outcome.value.review ?? [])];
+      task.spec.given && diff.filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
+    const ownReasons = [...screeningHolds, ...admissions, ...(diff.review ?? [])];
     const { review: inheritedReasons, ...inherited } = inheritedByResolution(
       task,
       attempt,
-      outcome.value,
+      diff,
       ownReasons,
     );
     const review = boundedReasons([...inheritedReasons, ...ownReasons]);
@@ -506,73 +512,13 @@ export class Attempts {
     // cannot wait for a person. Its review reasons therefore reject it, unless `allow:` covers
     // them.
     const disallowedReasons = this.#state.competes(task)
-      ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))
+      ? review.filter(({ kind }) => !isAllowed(run, task.spec, kind))
       : [];
-    const screened = [...outcome.value.violations, ...asViolations(disallowedReasons)];
+    const screened = [...diff.violations, ...asViolations(disallowedReasons)];
     // If the agent failed, its failure explains more than the empty diff does.
     const diffViolations =
-      attempt.failure === '' ? screened : screened.filter((one) => one.rule !== 'empty-change');
-    const violations = [...attempt.violations, ...diffViolations].slice(0, VIOLATIONS_MAX);
-
-    const taken: work.AttemptRecord = {
-      ...attempt,
-      // A change with a secret must not appear in reports or be the start of a retry.
-      change: hasSecret(violations) ? null : commit,
-      review,
-      ...(flagged === undefined ? {} : { flagged }),
-      ...(leftOut && { leftOut }),
-      ...(unresolved && { unresolved }),
-      altersChecks,
-      patch,
-      files: files.slice(0, attemptShare(task.spec, FILES_IN_RECORD)),
-      filesTotal,
-      violations,
-    };
-    // If a person sent a message along with their edits, the message is for the agent. Mark it as a
-    // new reply, so that the agent continues from those edits.
-    const editFields =
-      attempt.editedBy === undefined
-        ? {}
-        : { edit: null, hasNewReply: unreadReplies(task).length > 0 };
-    const next = { ...withAttempt(task, taken), ...editFields };
-
-    if (onlyEmpty(violations) && awaitsReply(this.#state.active, task, outcome.value)) {
-      return this.#retries.awaitReply(next, taken);
-    }
-    if (
-      task.conflict !== undefined &&
-      ignoresConflicts(this.#state.active, attempt, outcome.value)
-    ) {
-      return this.#conflicts.restart(task, task.conflict);
-    }
-    const proposesNothing =
-      attempt.failure === '' && violations.length > 0 && onlyEmpty(violations);
-    if (allowsEmptyChange(task.spec) && proposesNothing) {
-      return this.#retries.noChangeFound(next, taken);
-    }
-
-    if (violations.length > 0 || attempt.failure !== '') {
-      const rejectionText =
-        diffViolations.length > 0 ? failureText({ violations: diffViolations }) : '';
-      const failure = [attempt.failure, rejectionText].filter((part) => part !== '').join('\n\n');
-      // An agent that failed and changed nothing is reported with its own error.
-      if (attempt.failure !== '' && onlyEmpty(violations)) {
-        return this.#retries.attemptFailed(next, taken, 'agent-failed', [], attempt.failure);
-      }
-      return this.#retries.attemptFailed(next, taken, 'refused', violations, failure);
-    }
-
-    const feedback = lossFeedback(this.#state.active, task, attempt, outcome.value);
-    if (feedback !== null) return this.#conflicts.sendBack(next, { ...taken, ...feedback });
-
-    const payload = vetPayload(this.#state.active, task, outcome.value);
-    this.#state.perform(
-      toVetting(withAttempt(next, { ...taken, ...inherited })),
-      'vet',
-      'work.vet',
-      'idempotent',
-      payload,
-    );
+      attempt.failure === '' ? screened : screened.filter(({ rule }) => rule !== 'empty-change');
+    return { review, diffViolations, inherited };
   }
 
   /**
@@ -586,26 +532,18 @@ export class Attempts {
     if (outcome.status === 'refused' && outcome.refusal.reason === 'denied') {
       const violations: work.Violation[] = [{ rule: 'forbidden', detail: outcome.refusal.detail }];
       if (attempt.role !== undefined) return this.#reproductions.refuse(task, violations);
-      return this.#retries.attemptFailed(
-        task,
-        attempt,
-        'refused',
-        violations,
-        failureText({ violations }),
-      );
+      const failure = failureText({ violations });
+      return this.#retries.attemptFailed(task, attempt, 'refused', violations, failure);
     }
     if (outcome.status !== 'done') return this.#vettingStopped(task, outcome);
     if (attempt.role !== undefined) return this.#reproductions.onVet(task, outcome.value);
 
     const vet = outcome.value;
     const vetted: work.AttemptRecord = { ...attempt, vet: trimVetResult(task.spec, vet) };
-    const next = {
-      ...withAttempt(task, vetted),
-      errors: isAssessed(this.#state.active, task) ? task.errors : 0,
-    };
+    const needsAssessment = isAssessed(this.#state.active, task);
+    const next = { ...withAttempt(task, vetted), errors: needsAssessment ? task.errors : 0 };
     if (vet.violations.length > 0) {
-      const failure =
-        vet.failure === '' ? failureText({ violations: vet.violations }) : vet.failure;
+      const failure = vet.failure || failureText({ violations: vet.violations });
       return this.#retries.attemptFailed(next, vetted, 'refused', vet.violations, failure);
     }
     // A change that fixes nothing according to the goal's judge counts as no change.
@@ -613,7 +551,7 @@ export class Attempts {
       return this.#retries.noChangeFound(next, vetted);
     }
 
-    if (isAssessed(this.#state.active, task)) return this.#assessments.start(next);
+    if (needsAssessment) return this.#assessments.start(next);
     this.#retries.discardWorkspace(next);
     if (!this.#state.hasRivals(task)) return this.#selection.submit(next);
 
@@ -632,17 +570,17 @@ export class Attempts {
 
   /**
    * Handles vetting or an assessment that did not complete. The edits are still in the workspace,
-   * so a `ready` task collects and vets them again. If the run has stopped, that happens after it
+   * so a runnable task collects and vets them again. If the run has stopped, that happens after it
    * is resumed.
    */
   #vettingStopped(task: UnqueuedTask<'vetting'>, outcome: ActivityOutcome): void {
     const stopped = outcome.status === 'cancelled';
     const errors = task.errors + (stopped ? 0 : 1);
     const interruptions = task.interruptions + (stopped ? 1 : 0);
-    const shouldRetry = stopped
-      ? interruptions < INTERRUPTIONS_MAX
-      : outcome.status === 'failed' && outcome.retryable;
+    const isRetryable = outcome.status === 'failed' && outcome.retryable;
+    const shouldRetry = isRetryable || (stopped && interruptions < INTERRUPTIONS_MAX);
     if (!shouldRetry || errors >= ERRORS_MAX) return this.#abandon(task, outcome);
+
     this.#state.putTask(
       toRunnable(task, { detail: describeOutcome(outcome), errors, interruptions }),
     );
@@ -653,13 +591,7 @@ export class Attempts {
    * kept for the next attempt if possible.
    */
   #interrupt(task: DispatchedTask, cost: number | null, detail: string): void {
-    const attempt = {
-      ...lastAttempt(task),
-      outcome: 'interrupted' as const,
-      endedAt: this.#state.now,
-      failure: '',
-      cost,
-    };
+    const attempt = interruptedAttempt(task, cost, this.#state.now);
     const resumable = this.#results.isResumable(task);
     const next = {
       ...withAttempt(task, { ...attempt, resumable }),
@@ -667,6 +599,7 @@ export class Attempts {
       metered: null,
     };
     if (resumable) return this.take(next);
+
     this.#retries.discardWorkspace(next);
     this.#state.putTask(toRunnable(next, { workspace: null }));
   }
@@ -720,21 +653,12 @@ export class Attempts {
         return this.#interrupt({ ...task, session: session ?? task.session }, cost, description);
       }
       if (stopped && session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX) {
-        return this.#interrupt(
-          { ...task, session, interruptions: task.interruptions + 1 },
-          cost,
-          description,
-        );
+        const interrupted = { ...task, session, interruptions: task.interruptions + 1 };
+        return this.#interrupt(interrupted, cost, description);
       }
     }
 
-    const attempt = {
-      ...lastAttempt(task),
-      outcome: 'interrupted' as const,
-      endedAt: this.#state.now,
-      failure: '',
-      cost,
-    };
+    const attempt = interruptedAttempt(task, cost, this.#state.now);
     this.#retries.discardWorkspace(task);
     // If the agent never started, the attempt is removed from the task. With rivals it is kept, to
     // record that the agent has had its turn. It is also kept if an early attempt would take its
@@ -748,47 +672,102 @@ export class Attempts {
 
     const interruptions = task.interruptions + (stopped ? 1 : 0);
     const errors = task.errors + (stopped ? 0 : 1);
-    if (isPermanentFailure(outcome) || errors >= ERRORS_MAX || interruptions >= INTERRUPTIONS_MAX) {
-      const takesTurns =
-        this.#state.hasRivals(task) || (isTryingCandidates(task) && task.cancelledBy === undefined);
-      if (takesTurns) {
-        return this.#retries.endTurn({
-          ...next,
-          errors: 0,
-          interruptions: 0,
-          workspace: null,
-          detail: description,
-        });
-      }
-      const state =
-        outcome.status === 'refused' && outcome.refusal.reason === 'corrupt' ? 'failed' : 'open';
-      return this.#retries.fallBackOrGiveUp(
-        { ...next, errors, interruptions, workspace: null },
-        state,
-        description,
+    const isExhausted =
+      isPermanentFailure(outcome) || errors >= ERRORS_MAX || interruptions >= INTERRUPTIONS_MAX;
+    if (!isExhausted) {
+      return this.#state.putTask(
+        toRunnable(next, { detail: description, errors, interruptions, workspace: null }),
       );
     }
 
-    this.#state.putTask(
-      toRunnable(next, { detail: description, errors, interruptions, workspace: null }),
-    );
+    const takesTurns =
+      this.#state.hasRivals(task) || (isTryingCandidates(task) && task.cancelledBy === undefined);
+    if (takesTurns) {
+      return this.#retries.endTurn({
+        ...next,
+        errors: 0,
+        interruptions: 0,
+        workspace: null,
+        detail: description,
+      });
+    }
+
+    const isCorrupt = outcome.status === 'refused' && outcome.refusal.reason === 'corrupt';
+    const ended = { ...next, errors, interruptions, workspace: null };
+    this.#retries.fallBackOrGiveUp(ended, isCorrupt ? 'failed' : 'open', description);
   }
+}
+
+/** Returns the commit on which a new attempt works, and the results of the checks there. */
+function baseOfAttempt(
+  { tip, tipBaseline }: work.RunRecord,
+  task: RunnableTask,
+  role: Route['role'],
+  round: work.TaskRecord['round'],
+) {
+  // For a merge task, `base` is the commit of git's own merge.
+  const merged = task.merge?.prepared;
+  const written = role === undefined ? undefined : reproductionBase(task);
+  const base = written?.base ?? merged?.base ?? task.edit?.base ?? round?.base ?? tip;
+
+  const earlier = written ?? task.attempts.at(-1);
+  const baselineOfBase = base === tip ? tipBaseline?.blob : earlier?.baseline;
+  return { base, baseline: merged?.baseline.blob ?? baselineOfBase };
+}
+
+/**
+ * Returns the commit whose edits a new attempt starts with (`from`), or null for a clean tree. Also
+ * returns the attempt that it resumes and the conflict that it resolves, if any.
+ */
+function workToContinue(
+  run: work.RunRecord,
+  task: RunnableTask,
+  { agent, again, role }: Route,
+  round: work.TaskRecord['round'],
+) {
+  const { edit = null } = task;
+  const previous = task.attempts.at(-1);
+  const isSameRole = previous?.role === role;
+  const resumed = previous?.resumable === true && isSameRole ? previous : null;
+  const mayResolve = role === undefined && edit === null && canResolve(run, task, agent);
+  const conflict = mayResolve ? task.conflict : undefined;
+
+  // An attempt that was interrupted and left no edits is repeated from the work that it was given.
+  const isRepeated = previous?.outcome === 'interrupted' && isSameRole && round === null;
+  const repeated = isRepeated ? previous.from : undefined;
+  // For a merge task, `start` is a commit with the conflict markers.
+  const marked = isPick(task) ? null : task.merge?.prepared?.start;
+  const from = (edit ?? resumed ?? again)?.change ?? repeated ?? conflict?.change ?? marked ?? null;
+  return { from, resumed, conflict };
+}
+
+function interruptedAttempt(
+  task: work.TaskRecord,
+  cost: number | null,
+  now: number,
+): work.AttemptRecord {
+  return { ...lastAttempt(task), outcome: 'interrupted', endedAt: now, failure: '', cost };
 }
 
 function collectedEdits(
   { role }: work.AttemptRecord,
   taken: work.TakeResult,
 ): Partial<work.AttemptRecord> {
-  const { commit, patch, files, filesTotal, leftOut, unresolved } = taken;
-  const notes = { ...(leftOut && { leftOut }), ...(unresolved && { unresolved }) };
-  return role === undefined
-    ? { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal, ...notes }
-    : collectedTests(taken);
+  if (role !== undefined) return collectedTests(taken);
+
+  const { commit, patch, filesTotal } = taken;
+  const files = taken.files.slice(0, FILES_IN_RECORD);
+  return { change: commit, patch, files, filesTotal, ...collectionNotes(taken) };
+}
+
+function collectionNotes({ leftOut, unresolved }: work.TakeResult): Partial<work.AttemptRecord> {
+  return { ...(leftOut && { leftOut }), ...(unresolved && { unresolved }) };
 }
 
 /** If that was the first candidate, the round is no longer tied to its base commit. */
 function withoutLastAttempt(task: UnqueuedTask): UnqueuedTask {
   const attempts = task.attempts.slice(0, -1);
   const isRoundEmpty = task.round != null && attempts.at(-1)?.isCandidate !== true;
-  return { ...task, attempts, ...(isRoundEmpty ? { round: { ...task.round, base: null } } : {}) };
+  if (isRoundEmpty) return { ...task, attempts, round: { ...task.round, base: null } };
+  return { ...task, attempts };
 }

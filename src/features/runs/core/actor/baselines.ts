@@ -31,23 +31,21 @@ export class Baselines {
     this.#stopping = stopping;
   }
 
-  start(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
+  start(tryNumber: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
     // Tasks that Skein finds itself come from the baseline's results.
     const mayDefer =
       key === 'baseline' &&
       [...this.#state.tasks.values()].some(({ spec, state }) => spec.given && state === 'waiting');
-    const payload = {
-      ...baselinePayload(this.#state.active, this.#state.now),
-      ...(mayDefer && { mayDefer }),
-    };
+    const payload = baselinePayload(this.#state.active, this.#state.now);
+
     // `reduces` lets an activity start even while a halt is draining the run. A remeasurement needs
     // that, because landings wait for it.
     const options = key === 'baseline' ? {} : ({ reduces: true } as const);
     this.#state.effects.perform(key, {
       name: 'work.baseline',
       kind: 'idempotent',
-      payload,
-      fence,
+      payload: mayDefer ? { ...payload, mayDefer } : payload,
+      fence: tryNumber,
       attempt: 1,
       deadline: null,
       ...options,
@@ -56,10 +54,10 @@ export class Baselines {
 
   /**
    * Stores the baseline and lets work begin. If the activity did not complete, it is retried a
-   * limited number of times; `fence` modulo `BASELINE_FENCES_PER_SESSION` counts the tries in this
-   * session.
+   * limited number of times; `tryNumber` modulo `BASELINE_FENCES_PER_SESSION` counts the tries in
+   * this session.
    */
-  onBaseline(fence: number, outcome: ActivityOutcome<work.BaselineResult>): void {
+  onBaseline(tryNumber: number, outcome: ActivityOutcome<work.BaselineResult>): void {
     const run = this.#state.active;
     if (outcome.status === 'done') {
       return outcome.value.isDeferred === true ? this.#defer() : this.#store(outcome.value);
@@ -68,7 +66,7 @@ export class Baselines {
 
     const errorsMax = outcome.status === 'failed' && outcome.retryable ? ERRORS_MAX : 0;
     const triesMax = outcome.status === 'cancelled' ? INTERRUPTIONS_MAX : errorsMax;
-    if (fence % BASELINE_FENCES_PER_SESSION < triesMax) return this.start(fence + 1);
+    if (tryNumber % BASELINE_FENCES_PER_SESSION < triesMax) return this.start(tryNumber + 1);
 
     this.#state.putRun({ ...run, reason: 'baseline-failed', detail: describeOutcome(outcome) });
     this.#stopping.settle('finished');
@@ -84,8 +82,8 @@ export class Baselines {
    * If a check has become unusable after all, the tasks that have not begun wait as they would have
    * without the deferral.
    */
-  #storeDeferred(baseline: work.BaselineResult, fence: number): void {
-    this.#state.putRun({ ...this.#state.active, remeasure: { state: 'done', fence } });
+  #storeDeferred(baseline: work.BaselineResult, tryNumber: number): void {
+    this.#state.putRun({ ...this.#state.active, remeasure: { state: 'done', fence: tryNumber } });
     this.#store(baseline);
     for (const id of gatedTasks(this.#state.active, this.#state.tasks.values())) {
       const task = this.#state.task(id);
@@ -101,9 +99,8 @@ export class Baselines {
     this.#state.putRun({ ...run, phase, baseline });
 
     // In a run without user-written (`given`) tasks, each failing check becomes a repair task.
-    const repairTasks = [...this.#state.tasks.values()].some(({ spec }) => spec.given)
-      ? []
-      : tasksForFailingChecks(baseline, failingOutput ?? []);
+    const hasGivenTasks = [...this.#state.tasks.values()].some(({ spec }) => spec.given);
+    const repairTasks = hasGivenTasks ? [] : tasksForFailingChecks(baseline, failingOutput ?? []);
     const addedFields = this.#state.addTasks(repairTasks);
 
     const failingChecks = baseline.verdicts
@@ -123,35 +120,36 @@ export class Baselines {
     const run = this.#state.active;
     const due = { state: 'due', fence: run.remeasure?.fence ?? 0 } as const;
     const remeasure = run.remeasure?.state === 'running' ? run.remeasure : due;
-    this.#state.putRun({ ...run, ...(tipTree === undefined ? {} : { tipTree }), remeasure });
+    const updated = tipTree === undefined ? run : { ...run, tipTree };
+    this.#state.putRun({ ...updated, remeasure });
   }
 
   startIfDue(): void {
     const run = this.#state.active;
     // `landing-refused` means that nothing more can land in this session, so the results would not
     // be used.
-    if (run.remeasure?.state === 'due' && !run.cancelling && run.reason !== 'landing-refused') {
-      const fence = run.remeasure.fence + 1;
-      this.#state.putRun({ ...run, remeasure: { state: 'running', fence, tip: run.tip } });
-      this.start(fence, 'remeasure');
-    }
+    const canLand = !run.cancelling && run.reason !== 'landing-refused';
+    if (run.remeasure?.state !== 'due' || !canLand) return;
+
+    const tryNumber = run.remeasure.fence + 1;
+    this.#state.putRun({ ...run, remeasure: { state: 'running', fence: tryNumber, tip: run.tip } });
+    this.start(tryNumber, 'remeasure');
   }
 
   onRemeasured(outcome: ActivityOutcome<work.BaselineResult>): void {
     const run = this.#state.active;
-    const { fence, tip } = run.remeasure!;
+    const { fence: tryNumber, tip } = run.remeasure!;
+    const due = { state: 'due', fence: tryNumber } as const;
     // The tip moved while the checks ran, because a landing that a crash had interrupted has now
     // completed. Measure the new tip.
-    if (tip !== run.tip) return this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
+    if (tip !== run.tip) return this.#state.putRun({ ...run, remeasure: due });
 
-    if (outcome.status === 'done' && run.baseline === null) {
-      return this.#storeDeferred(outcome.value, fence);
-    }
     if (outcome.status === 'done') {
+      if (run.baseline === null) return this.#storeDeferred(outcome.value, tryNumber);
       this.#state.putRun({
         ...run,
         tipBaseline: toTipBaseline(outcome.value),
-        remeasure: { state: 'done', fence },
+        remeasure: { state: 'done', fence: tryNumber },
       });
       return this.#state.effects.audit({
         kind: 'decision',
@@ -159,13 +157,10 @@ export class Baselines {
       });
     }
 
-    this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
+    this.#state.putRun({ ...run, remeasure: due });
     if (outcome.status !== 'cancelled') {
-      this.#stopping.stop(
-        'landing-refused',
-        `the checks could not run on ${run.tip}: ${describeOutcome(outcome)}`,
-        false,
-      );
+      const detail = `the checks could not run on ${run.tip}: ${describeOutcome(outcome)}`;
+      this.#stopping.stop('landing-refused', detail, false);
     }
   }
 }

@@ -38,23 +38,24 @@ export class EarlyAttempts {
   /** `budget` is the amount reserved for the attempt, or null if there is no budget. */
   start(task: BusyTask, { agent, why }: Route, budget: number | null): void {
     const run = this.#state.active;
-    const fence = task.fence + 1;
+    const attemptNumber = task.fence + 1;
 
     // All candidates start from the same commit.
     const sibling = [...earlyAttempts(task), lastAttempt(task)].find(
       ({ isCandidate }) => isCandidate === true,
     );
+    const base = sibling?.base ?? run.tip;
     const baseline = sibling === undefined ? run.tipBaseline?.blob : sibling.baseline;
-    const slot = task.attempts.some(({ role }) => role === undefined) ? fence : 0;
+    const slot = task.attempts.some(({ role }) => role === undefined) ? attemptNumber : 0;
+
+    const start = { fence: attemptNumber, agent, base, tier: 1, budget } as const;
+    const record = { ...newAttempt(start, this.#state.now) };
+    if (baseline !== undefined) record.baseline = baseline;
+    if (why !== undefined) record.route = why;
+    if (run.spec.evidence?.candidates !== undefined) record.isCandidate = true;
+    if (slot !== 0) record.slot = slot;
     const attempt: EarlyAttempt = {
-      ...newAttempt(
-        { fence, agent, base: sibling?.base ?? run.tip, tier: 1, budget },
-        this.#state.now,
-      ),
-      ...(baseline === undefined ? {} : { baseline }),
-      ...(why === undefined ? {} : { route: why }),
-      ...(run.spec.evidence?.candidates === undefined ? {} : { isCandidate: true as const }),
-      ...(slot === 0 ? {} : { slot }),
+      ...record,
       isEarly: true,
       lane: {
         state: 'preparing',
@@ -68,7 +69,8 @@ export class EarlyAttempts {
     };
 
     const others = task.attempts.filter(({ lane }) => lane === undefined);
-    const next = { ...task, fence, attempts: [...earlyAttempts(task), attempt, ...others] };
+    const attempts = [...earlyAttempts(task), attempt, ...others];
+    const next = { ...task, fence: attemptNumber, attempts };
     this.#state.putTask(next);
 
     const own = following(next, attempt);
@@ -126,9 +128,14 @@ export class EarlyAttempts {
     if (this.#state.active.spec.evidence === undefined) return;
     for (const task of this.#state.tasks.values()) {
       const waiting = earlyAttempts(task);
-      if (waiting[0] === undefined) continue;
-      if (!isWanted(task)) for (const attempt of waiting) this.#cancel(task.spec.id, attempt);
-      else if (this.#isTurnFree(task)) this.#takeOver(task, waiting[0]);
+      const [oldest] = waiting;
+      if (oldest === undefined) continue;
+
+      if (!isWanted(task)) {
+        for (const attempt of waiting) this.#cancel(task.spec.id, attempt);
+      } else if (this.#isTurnFree(task)) {
+        this.#takeOver(task, oldest);
+      }
     }
   }
 
@@ -164,15 +171,13 @@ export class EarlyAttempts {
   #takeOver(task: Task, early: EarlyAttempt): void {
     const run = this.#state.active;
     const { lane, ...attempt } = early;
-    const next = {
-      ...withAttempt(following(task, early), attempt),
-      ...(attempt.isCandidate === true
-        ? { round: roundWith(run, this.#state.agentsFor(task), task, attempt) }
-        : {}),
-      // Nothing may land before an agent has continued with the replies that this one has not seen.
-      ...(replyCount(task) > lane.replies ? { hasNewReply: true } : {}),
-      errors: 0,
-    };
+    let next = withAttempt(following(task, early), attempt);
+    if (attempt.isCandidate === true) {
+      next = { ...next, round: roundWith(run, this.#state.agentsFor(task), task, attempt) };
+    }
+    // Nothing may land before an agent has continued with the replies that this one has not seen.
+    if (replyCount(task) > lane.replies) next = { ...next, hasNewReply: true };
+    next = { ...next, errors: 0 };
 
     if (next.state === RUNNABLE && !run.cancelling) this.#attempts.take(next);
     else this.#state.putTask(next);
@@ -202,13 +207,8 @@ export class EarlyAttempts {
 
 /** Whether the task's early attempts can still get their turn. */
 function isWanted(task: work.TaskRecord): boolean {
-  if (
-    task.cancelledBy !== undefined ||
-    task.state === 'failed' ||
-    task.edit != null ||
-    task.merge !== undefined
-  ) {
-    return false;
-  }
+  const hasEnded = task.cancelledBy !== undefined || task.state === 'failed';
+  const hasOtherWork = task.edit != null || task.merge !== undefined;
+  if (hasEnded || hasOtherWork) return false;
   return task.round != null || !hasStartedChange(task);
 }

@@ -6,7 +6,7 @@
  * If the task has a running step, that step finishes first. The agent then continues from its
  * change and its conversation (`session`), so nothing lands before the agent has seen the reply.
  *
- * A landed task is never changed. A reply to it creates a follow-up task, whose `follows` names the
+ * A ready task is never changed. A reply to it creates a follow-up task, whose `follows` names the
  * original task. So does each merge request.
  */
 import type { work } from '../../contracts/index.ts';
@@ -58,7 +58,9 @@ export class Replies {
     const tasks = [...this.#state.tasks.values()];
     const task = currentTask(tasks, reply.task);
     if (run === null || !isActive(run) || task === undefined) return;
-    const isDuplicate = tasks.some((other) => (reply.merge ? hasMerge : hasReply)(other, reply.id));
+
+    const hasReceived = reply.merge ? hasMerge : hasReply;
+    const isDuplicate = tasks.some((other) => hasReceived(other, reply.id));
     if (isDuplicate || replyRejectionReason(run, tasks.length, task, reply) !== null) return;
 
     const { id, by, text, edit, merge, images } = reply;
@@ -68,26 +70,25 @@ export class Replies {
       return this.#receiveMerge(task, { id, ...request }, by, replaces);
     }
 
-    const edited = edit === undefined ? {} : { edit: { change: edit.change, base: edit.base, by } };
-    this.#state.putTask({
-      ...withMessage(task, { from: 'person', by, text, at: now, id, ...(images && { images }) }),
-      ...edited,
-      hasNewReply: true,
-    });
+    const attached = images && { images };
+    let next = withMessage(task, { from: 'person', by, text, at: now, id, ...attached });
+    if (edit !== undefined) next = { ...next, edit: { change: edit.change, base: edit.base, by } };
+    this.#state.putTask({ ...next, hasNewReply: true });
+
     const body = {
       run: run.spec.run,
       task: task.spec.id,
       by,
       reply: text,
       edit: edit?.change ?? null,
-      ...(images && { images }),
+      ...attached,
     };
     this.#state.effects.audit({ kind: 'decision', body });
   }
 
   /**
    * Continues every task that has a new reply and no running step, and starts the pending merges of
-   * landed tasks. The actor calls this after every input.
+   * ready tasks. The actor calls this after every input.
    */
   advance(): void {
     for (const task of this.#state.tasks.values()) {
@@ -109,7 +110,7 @@ export class Replies {
 
   /**
    * Normally adds the request to the task's `merges`, where it waits to become a follow-up once the
-   * task has landed. In two cases this task performs the merge itself.
+   * task is ready. In two cases this task performs the merge itself.
    */
   #receiveMerge(
     task: Task,
@@ -126,12 +127,12 @@ export class Replies {
     const isIdle = task.attempts.length === 0 || task.state === 'needs-input';
     const replacesTask = replaces === request.commit && isIdle && task.merge === undefined;
 
-    const next =
-      isRetry || replacesTask
-        ? { merge: request, hasNewReply: true }
-        : { merges: [...(task.merges ?? []), request] };
-    const { conflict: _ofReplacedMerge, ...replaced } = task;
-    this.#state.putTask({ ...(isRetry || replacesTask ? replaced : task), ...next });
+    if (isRetry || replacesTask) {
+      const { conflict: _ofReplacedMerge, ...replaced } = task;
+      this.#state.putTask({ ...replaced, merge: request, hasNewReply: true });
+    } else {
+      this.#state.putTask({ ...task, merges: [...(task.merges ?? []), request] });
+    }
 
     const body = {
       run: this.#state.active.spec.run,
@@ -155,30 +156,6 @@ export class Replies {
       ...task
     } = this.#withOneChange(this.#state.task(id));
 
-    const last = task.attempts.at(-1);
-    const superseded =
-      last?.outcome === 'running' || last?.outcome === 'held'
-        ? { outcome: 'continued' as const }
-        : {};
-    // A reproduction, or a candidate whose turn is over, is not continued by the next attempt.
-    const isOver = last?.role !== undefined || (task.round != null && last?.outcome !== 'asked');
-    // The last attempt can be resumed unless its change contains a secret or its edits were lost.
-    // In those cases the agent's session would describe files that no longer exist.
-    const resumable =
-      last !== undefined &&
-      !isOver &&
-      !hasSecret(last.violations) &&
-      (last.outcome !== 'interrupted' || last.change !== null);
-    const endedAt = last?.endedAt ?? this.#state.now;
-    const ended =
-      last &&
-      withAttempt(task, {
-        ...last,
-        ...superseded,
-        endedAt,
-        resumable: last.resumable === true || resumable,
-      });
-
     const reset = {
       hasNewReply: false,
       needsReview: [],
@@ -188,7 +165,9 @@ export class Replies {
       interruptions: 0,
       errors: 0,
     };
-    this.#state.putTask(toIdle({ ...(ended ?? task), ...reset }, 'waiting'));
+    const last = task.attempts.at(-1);
+    const ended = last ? withAttempt(task, endedByReply(task, last, this.#state.now)) : task;
+    this.#state.putTask(toIdle({ ...ended, ...reset }, 'waiting'));
 
     // Unblock all tasks. The scheduler blocks them again if another dependency is still missing.
     for (const other of this.#state.tasks.values()) {
@@ -203,9 +182,8 @@ export class Replies {
   #withOneChange(task: work.TaskRecord): work.TaskRecord {
     const best = bestContender(task);
     if (task.round == null) {
-      return withoutContenders(
-        best !== undefined && isBackWithAuthor(task) ? withChosen(task, best) : task,
-      );
+      const returnsToBest = best !== undefined && isBackWithAuthor(task);
+      return withoutContenders(returnsToBest ? withChosen(task, best) : task);
     }
 
     // A person's edits replace the round.
@@ -215,7 +193,7 @@ export class Replies {
   }
 
   /**
-   * Creates the follow-up of a landed task, with an id such as `task.2`. The follow-up performs
+   * Creates the follow-up of a ready task, with an id such as `task.2`. The follow-up performs
    * `merge` if one is given, and otherwise handles the pending reply. It inherits the remaining
    * merge requests.
    */
@@ -230,12 +208,7 @@ export class Replies {
       fence: lastAttemptNumber,
       addedBy,
     } = task;
-    const usedIds = new Set([...this.#state.tasks.keys()].map((one) => one.toLowerCase()));
-    const followUpId = (number: number): string => `${follows.slice(0, ID_CHARS_MAX)}.${number}`;
-    let number = 2;
-    while (usedIds.has(followUpId(number).toLowerCase())) number += 1;
-    const id = followUpId(number);
-
+    const id = followUpId(follows, this.#state.tasks.keys());
     const agent = lastAttempt(task).agent;
     // Only the original commit stands for the task, so that reverting a follow-up does not make the
     // whole task run again.
@@ -246,9 +219,11 @@ export class Replies {
     } = this.#state.task(follows).spec;
     const baseSpec =
       merge === undefined ? { ...originalSpec, isFollowUp: true } : mergeSpec(originalSpec, merge);
-    const continues = workSoFar(
-      [...this.#state.tasks.values()].filter((each) => (each.follows ?? each.spec.id) === follows),
+    const earlierTasks = [...this.#state.tasks.values()].filter(
+      (other) => (other.follows ?? other.spec.id) === follows,
     );
+    const continues = workSoFar(earlierTasks);
+
     // A person asked for the follow-up (`given`), and it need not repair the original task's
     // failing check again (`mends`).
     const added = this.#state.addTasks([
@@ -258,27 +233,50 @@ export class Replies {
     if (added.tasks.length === 0) return;
 
     // The follow-up continues the attempt numbers, because it uses the same workspace directory.
-    const inherited = {
-      follows,
-      messages,
-      edit,
-      session,
-      slot,
-      fence: lastAttemptNumber,
-      ...(addedBy === undefined ? {} : { addedBy }),
-    };
+    const inherited = { follows, messages, edit, session, slot, fence: lastAttemptNumber };
+    let followUp: Task = { ...this.#state.task(id), ...inherited };
+    if (addedBy !== undefined) followUp = { ...followUp, addedBy };
+    if (merge !== undefined) followUp = { ...followUp, merge };
     const remainingMerges = merges.filter((request) => request !== merge);
-    const merging = {
-      ...(merge === undefined ? {} : { merge }),
-      ...(remainingMerges.length === 0 ? {} : { merges: remainingMerges }),
-    };
-    const followUp = { ...this.#state.task(id), ...inherited, ...merging };
-    // The replies that the landed work has answered are no reason to revise its reproduction.
+    if (remainingMerges.length > 0) followUp = { ...followUp, merges: remainingMerges };
+
+    // The replies that the ready work has answered are no reason to revise its reproduction.
     this.#state.putTask({ ...followUp, repliesReproduced: amendmentCount(followUp) });
     this.#state.effects.audit({
       kind: 'decision',
       body: { run: this.#state.active.spec.run, follows, ...added },
     });
+  }
+}
+
+/** Ends the task's last attempt, and marks it as resumable if the next one can continue it. */
+function endedByReply(
+  task: work.TaskRecord,
+  last: work.AttemptRecord,
+  now: number,
+): work.AttemptRecord {
+  const isSuperseded = last.outcome === 'running' || last.outcome === 'held';
+  // A reproduction, or a candidate whose turn is over, is not continued by the next attempt.
+  const isOver = last.role !== undefined || (task.round != null && last.outcome !== 'asked');
+  // If the change contains a secret or its edits were lost, the agent's session would describe
+  // files that no longer exist.
+  const editsLost = last.outcome === 'interrupted' && last.change === null;
+  const canResume = !isOver && !hasSecret(last.violations) && !editsLost;
+
+  return {
+    ...last,
+    outcome: isSuperseded ? 'continued' : last.outcome,
+    endedAt: last.endedAt ?? now,
+    resumable: last.resumable === true || canResume,
+  };
+}
+
+/** Returns the first of `original.2`, `original.3` and so on that no task has, ignoring case. */
+function followUpId(original: string, taskIds: Iterable<string>): string {
+  const usedIds = new Set([...taskIds].map((id) => id.toLowerCase()));
+  for (let number = 2; ; number += 1) {
+    const id = `${original.slice(0, ID_CHARS_MAX)}.${number}`;
+    if (!usedIds.has(id.toLowerCase())) return id;
   }
 }
 

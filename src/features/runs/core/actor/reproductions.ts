@@ -62,11 +62,10 @@ export class Reproductions {
       return this.#finish(next, 'nothing', noReproduction);
     }
 
-    const corrects =
-      original === undefined || attempt.isRevision
-        ? {}
-        : { corrects: { original, failure: task.correcting! } };
-    const payload = { ...vetPayload(this.#state.active, task, taken), reproduction, ...corrects };
+    let payload: work.VetPayload = { ...vetPayload(this.#state.active, task, taken), reproduction };
+    if (original !== undefined && !attempt.isRevision) {
+      payload = { ...payload, corrects: { original, failure: task.correcting! } };
+    }
     this.#state.perform(toVetting(next), 'vet', 'work.vet', 'idempotent', payload);
   }
 
@@ -76,12 +75,8 @@ export class Reproductions {
   }
 
   refuse(task: TakingTask | VettingTask, violations: readonly work.Violation[]): void {
-    this.#fail(
-      task,
-      'refused',
-      violations,
-      violations.map(({ rule, detail }) => `${rule}: ${detail}`).join('\n'),
-    );
+    const failure = violations.map(({ rule, detail }) => `${rule}: ${detail}`).join('\n');
+    this.#fail(task, 'refused', violations, failure);
   }
 
   #fail(
@@ -105,10 +100,12 @@ export class Reproductions {
       fence: attempt.fence,
       agent: attempt.agent,
       refused,
+      failures: task.failures,
     };
-    this.#state.effects.audit({ kind: 'decision', body: { ...body, failures: task.failures } });
+    this.#state.effects.audit({ kind: 'decision', body });
 
-    const missing = truncate(violations[0]?.detail ?? failure.split('\n')[0]!, DETAIL_MAX, '');
+    const [firstLine = ''] = failure.split('\n');
+    const missing = truncate(violations[0]?.detail ?? firstLine, DETAIL_MAX, '');
     if (attempt.isCorrection || !mayRetryReproduction(run, next)) {
       return this.#finish(next, outcome, { author: attempt.agent, missing });
     }
@@ -127,11 +124,9 @@ export class Reproductions {
     const hasChange = attempt.isCorrection === true || attempt.isRevision === true;
     const original = currentReproduction(task);
     const keepsOriginal = hasChange && outcome !== 'reproduced' && original !== undefined;
-    const reproduction = keepsOriginal
-      ? original
-      : 'missing' in result
-        ? withQuestion(result, attempt)
-        : result;
+    let reproduction = result;
+    if (keepsOriginal) reproduction = original;
+    else if ('missing' in result) reproduction = withQuestion(result, attempt);
 
     this.#retries.discardWorkspace(next, { endsReproduction: true });
     const finished = toRunnable(next, {
@@ -144,10 +139,9 @@ export class Reproductions {
       session: null,
     });
 
-    const found: Record<string, string | null> =
-      'missing' in reproduction
-        ? { reproduction: null, detail: reproduction.missing }
-        : { reproduction: reproduction.files.sha256 };
+    let found: Record<string, string | null>;
+    if ('missing' in reproduction) found = { reproduction: null, detail: reproduction.missing };
+    else found = { reproduction: reproduction.files.sha256 };
     const body = {
       run: this.#state.active.spec.run,
       task: task.spec.id,
@@ -158,9 +152,9 @@ export class Reproductions {
     this.#state.effects.audit({ kind: 'decision', body });
 
     if (attempt.isRevision && !keepsOriginal) return this.#assessments.repeat(finished);
-    if (!hasChange || !this.#selection.chooseBest(finished, attempt.isRevision === true)) {
-      this.#state.putTask(finished);
-    }
+    const hasChosen =
+      hasChange && this.#selection.chooseBest(finished, attempt.isRevision === true);
+    if (!hasChosen) this.#state.putTask(finished);
   }
 }
 
@@ -186,7 +180,6 @@ export function collectedTests({
   files,
   filesTotal,
 }: work.TakeResult): Partial<work.AttemptRecord> {
-  return reproduction === undefined
-    ? {}
-    : { draft: reproduction, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal };
+  if (reproduction === undefined) return {};
+  return { draft: reproduction, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal };
 }

@@ -4,6 +4,7 @@
  * finished.
  */
 import type { work } from '../../contracts/index.ts';
+import { RUNNABLE } from '../../contracts/stored-names.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
@@ -15,6 +16,7 @@ import {
   isWaitingForTurn,
   lastAttempt,
 } from '../records.ts';
+import type { Task } from '../task-states.ts';
 import { withActivity } from '../time-spent.ts';
 import { activityKey, parseActivityKey, type RunState } from './run-state.ts';
 
@@ -69,13 +71,17 @@ export class Stopping {
 
     // No agent would work on what a probe finds now, so cancel it. It runs again in the next
     // session.
-    if (run.phase !== 'draining') {
+    if (!draining) {
       for (const probe of this.#state.probes.values()) {
         if (probe.state === 'running') this.#state.effects.cancel(`probe/${probe.spec.name}`);
       }
     }
-    if (cancel) for (const key of this.#cancellable(run)) this.#state.effects.cancel(key);
-    else this.cancelUnstarted(() => true);
+
+    if (cancel) {
+      for (const key of this.#cancellable(run)) this.#state.effects.cancel(key);
+    } else {
+      this.cancelUnstarted(() => true);
+    }
   }
 
   /**
@@ -106,23 +112,29 @@ export class Stopping {
   cancelIfHalted(key: string, outcome: ActivityOutcome): ActivityOutcome {
     if (outcome.status !== 'refused' || outcome.refusal.reason !== 'halted') return outcome;
 
-    // If the whole run stops, running work is cancelled too. The exception is a denied baseline or
-    // probe, because even a halt that only drains the run denies those.
     const { detail } = outcome.refusal;
     const { step, id, early } = parseActivityKey(key);
     if (step === 'workspace' || step === 'agent' || step === 'review') {
-      const task = this.#state.task(id);
-      const attempt = lastAttempt(early === null ? task : progressOf(task, early)!);
-      const agent = step === 'review' ? this.#state.active.spec.reviewer!.name : attempt.agent;
-      this.haltAgents([...new Set([...(this.#state.active.held ?? []), `agent/${agent}`])]);
-      // No program was started.
-      this.#state.putTask(
-        withProgress(task, attempt.fence, { state: step === 'review' ? 'ready' : 'preparing' }),
-      );
+      this.#haltAgentOf(this.#state.task(id), early, step === 'review');
     } else {
-      this.stop('killed', detail, step !== 'baseline' && step !== 'probe');
+      // Running work is cancelled too. The exception is a denied baseline or probe, because even a
+      // halt that only drains the run denies those.
+      const cancel = step !== 'baseline' && step !== 'probe';
+      this.stop('killed', detail, cancel);
     }
     return { status: 'cancelled', detail };
+  }
+
+  /** Halts the agent whose step was denied. `early` is its attempt's number if that is early. */
+  #haltAgentOf(task: Task, early: number | null, isReview: boolean): void {
+    const { spec, held } = this.#state.active;
+    const attempt = lastAttempt(early === null ? task : progressOf(task, early)!);
+    const agent = isReview ? spec.reviewer!.name : attempt.agent;
+    this.haltAgents([...new Set([...(held ?? []), `agent/${agent}`])]);
+
+    // No program was started.
+    const state = isReview ? RUNNABLE : 'preparing';
+    this.#state.putTask(withProgress(task, attempt.fence, { state }));
   }
 
   /** Ends the session, and writes a checkpoint with the hash of all records to the ledger. */
