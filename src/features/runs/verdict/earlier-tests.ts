@@ -25,7 +25,7 @@ import type { TrialRuns } from './trial-runs.ts';
  * - `checks`: the checks that run them.
  * - `scripts`: code files that the checks run, which are restored together with the tests.
  * - `reference`: the tree whose code gives the expected results of these tests.
- * - `isOutdated`: true once a change that fails some of the tests has landed.
+ * - `isOutdated`: true once a change that fails some of the tests is ready.
  */
 type EarlierTests = Accepted['earlier'][number];
 
@@ -46,38 +46,7 @@ export async function runEarlierTests(
   const review: work.ReviewReason[] = [];
   const earlier: EarlierTests[] = [];
   for (const stored of runs.accepted.earlier) {
-    // Which scripts and tools the version's checks use. The role `settings` makes `swapTests`
-    // restore a file with the tests.
-    const use = await runs.checkUse(stored.tree, stored.checks);
-    const roles = new Map(stored.scripts.map((path) => [path, 'settings' as const]));
-    const specs = stored.checks;
-    const withCode = async (code: string, { amended }: EarlierTests): Promise<Swapped> =>
-      swapTests(
-        await runs.change(await withAmendedFiles(runs, stored.tree, amended), code),
-        use,
-        'after',
-        roles,
-      );
-    const reference = await withCode(stored.reference, stored);
-    const failuresOf = async (restored: Swapped): Promise<string[]> => {
-      const found: string[] = [];
-      for (const spec of specs.filter(({ kind }) => kind === 'tests')) {
-        found.push(...(await findFailures(runs, specs, spec, reference.tree, restored)));
-      }
-      return found;
-    };
-
-    const restored = await withCode(tree, stored);
-    let version = stored;
-    let failures = await failuresOf(restored);
-    const amended =
-      failures.length === 0
-        ? null
-        : await amendTests(runs, { restored, oldCode: reference.tree, use, specs, roles });
-    if (amended !== null) {
-      version = { ...stored, amended: { ...stored.amended, ...amended.files }, reference: tree };
-      failures = await failuresOf(await withCode(tree, version));
-    }
+    const { version, failures } = await runVersion(runs, stored);
     for (const failure of failures) {
       review.push({ kind: 'edited-test', detail: `${failure} (edited by task ${version.task})` });
     }
@@ -86,6 +55,44 @@ export async function runEarlierTests(
     );
   }
   return { review, earlier };
+}
+
+/**
+ * Runs one stored version against the change. If its tests fail for lack of items that the task
+ * names, the returned `version` is amended with them, and `failures` are those that remain.
+ */
+async function runVersion(
+  runs: TrialRuns,
+  stored: EarlierTests,
+): Promise<{ version: EarlierTests; failures: string[] }> {
+  const { tree } = runs.accepted.payload;
+  const specs = stored.checks;
+  // Which scripts and tools the version's checks use. The role `settings` makes `swapTests`
+  // restore a file with the tests.
+  const use = await runs.checkUse(stored.tree, specs);
+  const roles = new Map(stored.scripts.map((path) => [path, 'settings' as const]));
+  const withCode = async (code: string, { amended }: EarlierTests): Promise<Swapped> => {
+    const tests = await withAmendedFiles(runs, stored.tree, amended);
+    return swapTests(await runs.change(tests, code), use, 'after', roles);
+  };
+
+  const reference = await withCode(stored.reference, stored);
+  const failuresOf = async (restored: Swapped): Promise<string[]> => {
+    const found: string[] = [];
+    for (const spec of specs.filter(({ kind }) => kind === 'tests')) {
+      found.push(...(await findFailures(runs, specs, spec, reference.tree, restored)));
+    }
+    return found;
+  };
+
+  const restored = await withCode(tree, stored);
+  const failures = await failuresOf(restored);
+  if (failures.length === 0) return { version: stored, failures };
+
+  const amended = await amendTests(runs, { restored, oldCode: reference.tree, use, specs, roles });
+  if (amended === null) return { version: stored, failures };
+  const version = { ...stored, amended: { ...stored.amended, ...amended.files }, reference: tree };
+  return { version, failures: await failuresOf(await withCode(tree, version)) };
 }
 
 /**
@@ -99,27 +106,25 @@ async function findFailures(
   reference: string,
   restored: Swapped,
 ): Promise<string[]> {
-  const files = (await selfContainedEdits(runs, restored, spec))?.filter(
-    ({ path, before }) => before !== null || path.endsWith('.go'),
-  );
+  const edits = await selfContainedEdits(runs, restored, spec);
+  const files = edits?.filter(({ path, before }) => before !== null || path.endsWith('.go'));
   if (files?.length === 0) return [];
 
   const narrowed = await runs.narrowed(spec, files?.map(({ path }) => path) ?? []);
   for (const check of narrowed === null ? [spec] : [narrowed, spec]) {
     const before = await runs.runNarrowed(reference, specs, check);
+    if (before === undefined) continue;
+
     // A test that does not pass without the other files would protect nothing.
-    const states = Object.entries(before?.tests ?? {});
+    const states = Object.entries(before.tests ?? {});
     const worksAlone =
       states.length > 0 &&
       states.every(
         ([test, state]) => state === 'pass' || state === runs.current(spec.name)?.tests?.[test],
       );
-    if (before !== undefined && (check === spec || (worksAlone && before.findings.length === 0))) {
-      return runs.regressions(
-        restored.tree,
-        specs.with(specs.indexOf(spec), check),
-        new Map([[spec.name, before]]),
-      );
+    if (check === spec || (worksAlone && before.findings.length === 0)) {
+      const checks = specs.with(specs.indexOf(spec), check);
+      return runs.regressions(restored.tree, checks, new Map([[spec.name, before]]));
     }
   }
   return [];
@@ -148,15 +153,13 @@ export async function withReplacedTests(
   const { trees, oldTree, newTree } = change;
   const edited = restored === newTree ? [] : await trees.changes(restored, newTree);
   await trees.load(edited.flatMap(({ before, after }) => [before, after]));
+
   const scripts = operands.filter(isCode);
-  const replaced = new Set([
-    ...scripts,
-    ...edited.flatMap(({ path, before, after }) =>
-      onlyAddsTests(path, before === null ? null : (trees.text(before) ?? ''), trees.text(after))
-        ? []
-        : [path],
-    ),
-  ]);
+  const replaced = new Set(scripts);
+  for (const { path, before, after } of edited) {
+    const oldText = before === null ? null : (trees.text(before) ?? '');
+    if (!onlyAddsTests(path, oldText, trees.text(after))) replaced.add(path);
+  }
   if (replaced.size === 0 || !checks.some(({ kind }) => kind === 'tests')) return earlier;
 
   const newest = earlier.at(-1);
@@ -164,11 +167,9 @@ export async function withReplacedTests(
   // replaced files changed since.
   const mayCover =
     newest?.isOutdated === false && scripts.every((path) => newest.scripts.includes(path));
-  if (
-    mayCover &&
-    !(await trees.changes(newest.tree, oldTree)).some(({ path }) => replaced.has(path))
-  ) {
-    return earlier;
+  if (mayCover) {
+    const changedSince = await trees.changes(newest.tree, oldTree);
+    if (!changedSince.some(({ path }) => replaced.has(path))) return earlier;
   }
 
   const version = {
@@ -179,8 +180,6 @@ export async function withReplacedTests(
     reference: newTree,
     isOutdated: false,
   };
-  return [
-    ...(earlier.length < VERSIONS_MAX ? earlier : earlier.toSpliced(1, 1)),
-    { ...version, ...(amended && { amended }) },
-  ];
+  const kept = earlier.length < VERSIONS_MAX ? earlier : earlier.toSpliced(1, 1);
+  return [...kept, amended ? { ...version, amended } : version];
 }

@@ -10,7 +10,7 @@
  * - `compared`: each of the run's checks `before` and `after` the change. `isSetAside` is true for
  *   an optional check that did not pass before, which is ignored.
  * - `taskChecks`: the task's own checks.
- * - `guards`: the task-specific checks of tasks that have already landed.
+ * - `guards`: the task-specific checks of the ready tasks.
  *
  * `swapTests` builds a tree with the code of one side of the change and the tests of the other
  * side. Its result lists the files that it swapped: test files (`tests`), and check scripts and
@@ -30,6 +30,7 @@ import {
   isStatic,
   type Stage,
   type Verdict,
+  type VerdictWithSpec,
 } from '../checks/io/index.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { compileClaims } from './core/screening/claims.ts';
@@ -85,7 +86,8 @@ export async function examineChange(
 
   const own = await withoutSupersededTests(given);
   const alone = { runs: own, findings: await findReasonsAndProof(own, review, onProgress) };
-  const { runs, findings } = (base && (await proveWholeTask(own, base, alone.findings))) ?? alone;
+  const whole = base && (await proveWholeTask(own, base, alone.findings));
+  const { runs, findings } = whole ?? alone;
   const { isByAuthor = false, ...examined } = findings;
   const { evidence } = runs.accepted.payload;
   if (evidence === undefined) return examined;
@@ -93,20 +95,17 @@ export async function examineChange(
   const { jobsNotRun = [] } = runs.checks.options.plan?.() ?? {};
   const withMeasurements = (found: work.Measurements): Examined => {
     const isVerified = examined.verifiedBy.length > 0 || found.reproduction?.status === 'passes';
-    const measured: work.Measurements = {
-      ...found,
-      ...(jobsNotRun.length > 0 && { jobsNotRun }),
-      ...(migrations && { migrations }),
-      ...(isVerified && { verifiedByAuthor: isByAuthor }),
-      ...(base?.isShared === false && { isCumulative: true }),
-      ...(evidence.earlier?.wasHeld && { wasHeld: true }),
-    };
+    const measured = { ...found };
+    if (jobsNotRun.length > 0) measured.jobsNotRun = jobsNotRun;
+    if (migrations) measured.migrations = migrations;
+    if (isVerified) measured.verifiedByAuthor = isByAuthor;
+    if (base?.isShared === false) measured.isCumulative = true;
+    if (evidence.earlier?.wasHeld) measured.wasHeld = true;
+
     // A reproduction that passes verifies a change that has no test of its own.
-    const reproduced =
-      measured.reproduction?.status === 'passes' ? measured.reproduction.tests : [];
-    return examined.verifiedBy.length > 0 || reproduced.length === 0
-      ? { ...examined, measured }
-      : { ...examined, measured, verifiedBy: reproduced, newTests: [] };
+    const reproduced = found.reproduction?.status === 'passes' ? found.reproduction.tests : [];
+    if (examined.verifiedBy.length > 0 || reproduced.length === 0) return { ...examined, measured };
+    return { ...examined, measured, verifiedBy: reproduced, newTests: [] };
   };
 
   let reproduction: Sides | undefined;
@@ -120,11 +119,12 @@ export async function examineChange(
     base?.commit ?? evidence.parent,
     onReproduced,
   );
+  if (!showsPictures) return withMeasurements(measured);
+
   // A shared base would also show what other tasks have changed.
-  const pictures = showsPictures
-    ? await measurePictures(base?.isShared ? own : runs, evidence.parent, reproduction)
-    : undefined;
-  return withMeasurements({ ...measured, ...(pictures && { pictures }) });
+  const pictured = base?.isShared ? own : runs;
+  const pictures = await measurePictures(pictured, evidence.parent, reproduction);
+  return withMeasurements(pictures ? { ...measured, pictures } : measured);
 }
 
 /**
@@ -137,15 +137,15 @@ async function proveWholeTask(
   alone: Examined,
 ): Promise<{ runs: TrialRuns; findings: Examined } | null> {
   const { verifiedBy: known, reproduction } = own.accepted.payload.evidence!.earlier!;
-  if (known?.length === 0 && (reproduction === undefined || 'missing' in reproduction)) return null;
+  const hasReproduction = reproduction !== undefined && !('missing' in reproduction);
+  if (known?.length === 0 && !hasReproduction) return null;
+
   // A check that verified the earlier work by its own name is one that the task had to repair.
   const runs = await own.since(base.commit, known ?? []);
   if (runs === null) return null;
-  const whole = await new Examination(runs, {
-    parent: base.commit,
-    claims: [],
-    altersChecks: true,
-  }).run([], () => {});
+  const wholeTask = { parent: base.commit, claims: [], altersChecks: true };
+  const whole = await new Examination(runs, wholeTask).run([], () => {});
+
   // The tests of other tasks fail on the base too.
   const proof = whole.verifiedBy.filter((test) => !base.isShared || known?.includes(test));
   if (proof.length === 0) return { runs, findings: alone };
@@ -170,10 +170,9 @@ async function findReasonsAndProof(
   if (single !== undefined) {
     return new Examination(runs, single).run([...known, ...suppressed], onProgress);
   }
-  const lost = accepted.compared.flatMap(({ before, after }) =>
-    before === null || isSetAside(before)
-      ? []
-      : lostTests({ before, after, previous: null }, () => false),
+
+  const lost = comparablePairs(accepted).flatMap((pair) =>
+    lostTests({ ...pair, previous: null }, () => false),
   );
   const { review, earlier } = await runEarlierTests(runs);
   return {
@@ -183,6 +182,13 @@ async function findReasonsAndProof(
     flaky: runs.flaky,
     earlier,
   };
+}
+
+/** The run's checks that have a verdict from before the change, and are not set aside. */
+function comparablePairs({ compared }: Accepted): CheckPair[] {
+  return compared.flatMap(({ before, after }) =>
+    before === null || isSetAside(before) ? [] : [{ before, after }],
+  );
 }
 
 /** Turns failures of the previous tests into review reasons that name the edited files. */
@@ -220,13 +226,11 @@ class Examination {
 
   /** `known` has the reasons for review that were found before. */
   async run(known: readonly work.ReviewReason[], onProgress: OnProgress): Promise<Examined> {
-    const { compared, guards } = this.#accepted;
+    const { guards } = this.#accepted;
     // Each check's verdict before and after the change.
     const pairs = [
-      ...compared.flatMap(({ before, after }) =>
-        before === null || isSetAside(before) ? [] : [{ before, after }],
-      ),
-      // A landed task's check has no stored verdict from before the change. All that is known is
+      ...comparablePairs(this.#accepted),
+      // A ready task's check has no stored verdict from before the change. All that is known is
       // that it passed.
       ...guards.map((guard) => ({ before: { ...guard, tests: null, counts: null }, after: guard })),
     ];
@@ -240,18 +244,17 @@ class Examination {
       ? await this.#runs.checkUse(this.#single.parent, specs)
       : null;
     const asWritten = await this.#judgeByPreviousTests(use, pairs, specs);
-    const isAmended =
-      use !== null &&
-      asWritten.weakened.length > 0 &&
-      (await this.#amend(asWritten.restored!, use, specs));
-    const { restored, histories, weakened } = isAmended
-      ? await this.#judgeByPreviousTests(use, pairs, specs)
-      : asWritten;
+    let judged = asWritten;
+    if (use !== null && asWritten.weakened.length > 0) {
+      const isAmended = await this.#amend(asWritten.restored!, use, specs);
+      if (isAmended) judged = await this.#judgeByPreviousTests(use, pairs, specs);
+    }
+    const { restored, histories, weakened } = judged;
 
-    const nonStyleVerdicts = histories.flatMap(({ before }) =>
-      checksStyle(before.spec.command) ? [] : [before],
-    );
     if (use !== null && weakened.length === 0) {
+      const nonStyleVerdicts = histories
+        .map(({ before }) => before)
+        .filter(({ spec }) => !checksStyle(spec.command));
       weakened.push(...(await this.#rerunWithOtherRoles(use, specs, nonStyleVerdicts)));
     }
 
@@ -259,15 +262,15 @@ class Examination {
     const moves = await this.#findMoves(histories, restored);
     // Also run the test versions that earlier tasks of this run have replaced.
     const earlierResult = await runEarlierTests(this.#runs);
-    const review = [
-      ...known,
-      ...weakened,
-      ...earlierResult.review,
-      ...(use === null ? [] : await this.#weakenedTaskChecks(specs)),
+    const review = [...known, ...weakened, ...earlierResult.review];
+    if (use !== null) {
+      review.push(...(await this.#weakenedTaskChecks(specs)));
       // A check may pass only because it reaches a process exit that the change adds.
-      ...(use === null ? [] : await reachedExits(this.#runs, await this.#readChange())),
-      ...histories.flatMap((history, index) => lostTests(history, isClaimed, moves[index])),
-    ];
+      review.push(...(await reachedExits(this.#runs, await this.#readChange())));
+    }
+    for (const [index, history] of histories.entries()) {
+      for (const reason of lostTests(history, isClaimed, moves[index])) review.push(reason);
+    }
 
     let { earlier }: Pick<Examined, 'earlier'> = earlierResult;
     // If the replaced tests still pass, store them, so that later changes must pass them too. If
@@ -275,9 +278,9 @@ class Examination {
     // approval.
     if (use !== null && weakened.length === 0) {
       const change = await this.#readChange();
-      const operands = change.files.flatMap(({ path, before }) =>
-        before !== null && use.operands.has(path) ? [path] : [],
-      );
+      const operands = change.files
+        .filter(({ path, before }) => before !== null && use.operands.has(path))
+        .map(({ path }) => path);
       const edit = {
         change,
         checks: specs,
@@ -288,19 +291,7 @@ class Examination {
       earlier = await withReplacedTests(this.#runs, earlier, edit);
     }
 
-    // `asked` is the task's title and text. It may name tests that failed before the change.
-    const { asked } = this.#single;
-    const tests = compared.flatMap(({ before, after }) =>
-      before !== null && !isSetAside(before) && after?.spec.kind === 'tests'
-        ? [{ before, after }]
-        : [],
-    );
-    if (
-      asked !== undefined &&
-      compared.some(({ before }) => before !== null && before.status !== 'green')
-    ) {
-      review.push(...stillFailing(asked, tests, this.#unstable));
-    }
+    review.push(...this.#namedTestsStillFailing());
     onProgress(
       { review, verifiedBy: [], newTests: [], flaky: this.#runs.flaky, earlier },
       'reviewed',
@@ -318,6 +309,19 @@ class Examination {
     return this.#runs.unstable;
   }
 
+  /** The task's title and text (`asked`) may name tests that failed before the change. */
+  #namedTestsStillFailing(): work.ReviewReason[] {
+    const { asked } = this.#single;
+    const { compared } = this.#accepted;
+    const hadFailures = compared.some(({ before }) => before !== null && before.status !== 'green');
+    if (asked === undefined || !hadFailures) return [];
+
+    const tests = comparablePairs(this.#accepted).flatMap(({ before, after }) =>
+      after?.spec.kind === 'tests' ? [{ before, after }] : [],
+    );
+    return stillFailing(asked, tests, this.#unstable);
+  }
+
   /**
    * Runs the previous tests on the new code. `weakened` has the reasons for review that their
    * failures give.
@@ -330,26 +334,23 @@ class Examination {
     const restored =
       use === null ? null : await swapTests(await this.#changeOfTests(), use, 'after');
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
-    const previous =
-      restored === null || edited.length === 0
-        ? new Map<string, Verdict>()
-        : await this.#runPrevious(restored, pairs, specs);
+    let previous: Map<string, Verdict> | null = new Map();
+    if (restored !== null && edited.length > 0) {
+      previous = await this.#runPrevious(restored, pairs, specs);
+    }
 
     // In a baseline on demand, a passing type check, linter or build has not run on the base.
     const wants = (spec: work.CheckSpec): boolean =>
       isStatic(spec) && (previous?.get(spec.name)?.status ?? 'green') !== 'green';
     const base = this.#accepted.payload.baseOnDemand;
-    const actual =
-      base && specs.some(wants)
-        ? await this.#runs.verdicts(base.tree, specs, { wants, blames: () => false })
-        : null;
+    let actual: ReadonlyMap<string, Verdict> | null = null;
+    if (base && specs.some(wants)) {
+      actual = await this.#runs.verdicts(base.tree, specs, { wants, blames: () => false });
+    }
     const histories = pairs
       .map(({ before, after }) => ({ before: { ...before, ...actual?.get(before.check) }, after }))
-      .flatMap((pair) =>
-        isSetAside(pair.before)
-          ? []
-          : { ...pair, previous: previous?.get(pair.before.check) ?? null },
-      );
+      .filter(({ before }) => !isSetAside(before))
+      .map((pair) => ({ ...pair, previous: previous?.get(pair.before.check) ?? null }));
 
     const failures =
       previous === null
@@ -374,13 +375,11 @@ class Examination {
   ): Promise<boolean> {
     const { oldTree, newTree } = await this.#readChange();
     const amended = await amendTests(this.#runs, { restored, oldCode: oldTree, use, specs });
-    if (amended !== null) {
-      this.#amended = {
-        change: await this.#runs.change(amended.onOldCode, newTree),
-        files: amended.files,
-      };
-    }
-    return amended !== null;
+    if (amended === null) return false;
+
+    const change = await this.#runs.change(amended.onOldCode, newTree);
+    this.#amended = { change, files: amended.files };
+    return true;
   }
 
   /** Returns the renamed and moved tests of each check. */
@@ -414,14 +413,14 @@ class Examination {
     // version passes. The edit may be all that made it pass. Without test names this cannot be
     // ruled out, so report an edit of an existing test or script. Edited scripts are ignored if the
     // check now names its tests.
-    const edited = [...restored!.tests, ...(after.tests === null ? restored!.settings : [])];
+    const { tests, settings } = restored!;
+    const edited = after.tests === null ? [...tests, ...settings] : tests;
     const isUnnamed = before.tests === null || before.findings.length > 0;
     const passesOnlyEdited =
       before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
     const isExcused = missesCoverageOnly(previous) || this.#unstable.includes(before.check);
-    return passesOnlyEdited && !isExcused
-      ? [`${before.check}: it passes only in its edited version`]
-      : [];
+    if (!passesOnlyEdited || isExcused) return [];
+    return [`${before.check}: it passes only in its edited version`];
   }
 
   /**
@@ -433,7 +432,7 @@ class Examination {
   async #rerunWithOtherRoles(
     use: CheckUse,
     specs: readonly work.CheckSpec[],
-    baselineVerdicts: readonly Verdict[],
+    baselineVerdicts: readonly VerdictWithSpec[],
   ): Promise<work.ReviewReason[]> {
     const change = await this.#changeOfTests();
     const files = change.files.map(({ path, before }) => ({
@@ -441,29 +440,19 @@ class Examination {
       status: before === null ? ('added' as const) : ('modified' as const),
     }));
     const { repository } = this.#accepted.payload;
-    const judging = await judgingFiles(
-      this.#runs.io,
-      { repository, base: (await this.#readChange()).oldTree },
-      files,
-      use,
-    );
-    const code = files.flatMap(({ path }) => (mayBeCode(path, use) ? [path] : []));
+    const { oldTree } = await this.#readChange();
+    const judging = await judgingFiles(this.#runs.io, { repository, base: oldTree }, files, use);
+    const code = files.map(({ path }) => path).filter((path) => mayBeCode(path, use));
 
     for (const [paths, role] of [[code, 'code'] as const, [judging, 'settings'] as const]) {
       if (paths.length === 0) continue;
-      const { tree, tests, settings } = await swapTests(
-        change,
-        use,
-        'after',
-        new Map(paths.map((path) => [path, role])),
-      );
+      const roles = new Map(paths.map((path) => [path, role]));
+      const { tree, tests, settings } = await swapTests(change, use, 'after', roles);
       if (tree === change.oldTree || tree === change.newTree) continue;
-      const open = baselineVerdicts.filter(({ spec }) => settings.length > 0 || !isStatic(spec!));
-      const failures = await this.#runs.regressions(
-        tree,
-        specs,
-        new Map(open.map((before) => [before.check, before])),
-      );
+
+      const open = baselineVerdicts.filter(({ spec }) => settings.length > 0 || !isStatic(spec));
+      const baseline = new Map(open.map((before) => [before.check, before]));
+      const failures = await this.#runs.regressions(tree, specs, baseline);
       if (failures.length > 0) return editedTestReasons(failures, [...tests, ...settings]);
     }
     return [];
@@ -480,6 +469,7 @@ class Examination {
   ): Promise<Map<string, Verdict> | null> {
     const byName = new Map<string, Verdict>(pairs.map(({ before }) => [before.check, before]));
     if (restored.tree === (await this.#readChange()).oldTree) return byName;
+
     const sameSettings = restored.settings.length === 0;
     // Neither the formatting of the previous tests, nor a step that finds a previous generated file
     // outdated, judges the new code.
@@ -492,10 +482,8 @@ class Examination {
       before: (check) => byName.get(check),
       blames: (previous) => {
         const history = { before: byName.get(previous.check)!, after: null, previous };
-        return (
-          previousFailures(history, [...this.#unstable, ...(previous.flaky ?? [])], sameSettings)
-            .length > 0
-        );
+        const unstable = [...this.#unstable, ...(previous.flaky ?? [])];
+        return previousFailures(history, unstable, sameSettings).length > 0;
       },
     });
   }
@@ -527,9 +515,9 @@ class Examination {
       return this.#weakenedTaskChecks(shared);
     }
 
-    const wants = (spec: work.CheckSpec): boolean => failing.some((one) => one.spec === spec);
-    const parent = await this.#runs.verdicts((await this.#readChange()).oldTree, specs, {
-      wants,
+    const { oldTree } = await this.#readChange();
+    const parent = await this.#runs.verdicts(oldTree, specs, {
+      wants: (spec) => failing.some((verdict) => verdict.spec === spec),
       blames: () => false,
     });
     const rewritten = [...restored.tests, ...restored.settings].filter(
@@ -543,12 +531,10 @@ class Examination {
         // The check did not pass on the parent either, perhaps because the test or package script
         // that it selects is new. Report it only if its command names an existing script that the
         // change rewrote.
-        const isRewritten = rewritten.some(({ path }) =>
-          after.spec.command.split(/\s+(?:\.\/)?|^\.\//).includes(path),
-        );
-        return isRewritten && after.tests === null
-          ? [`${after.check}: it passes only in its edited version`]
-          : [];
+        const words = after.spec.command.split(/\s+(?:\.\/)?|^\.\//);
+        const isRewritten = rewritten.some(({ path }) => words.includes(path));
+        if (!isRewritten || after.tests !== null) return [];
+        return [`${after.check}: it passes only in its edited version`];
       }
       return previousFailures(
         { before, after, previous: previous!.get(after.check)! },
@@ -571,6 +557,7 @@ class Examination {
       ...(restored?.settings ?? []),
     ];
     if (!files.some(({ path }) => claims.names(path))) return () => false;
+
     const { trees } = await this.#readChange();
     await trees.load(files.map(({ before }) => before));
     return (test) => {
@@ -579,9 +566,8 @@ class Examination {
       const byText = files.filter(
         ({ before }) => title !== undefined && trees.text(before)?.includes(title) === true,
       );
-      return ([byPath, byText].find((found) => found.length > 0) ?? files).every(({ path }) =>
-        claims.names(path),
-      );
+      const candidates = [byPath, byText].find((found) => found.length > 0) ?? files;
+      return candidates.every(({ path }) => claims.names(path));
     };
   }
 
@@ -607,11 +593,11 @@ class Examination {
   }
 
   #readChange(): Promise<Change> {
-    const read = async (): Promise<Change> =>
-      this.#runs.change(
-        await (await this.#runs.trees()).readTreeId(this.#single.parent),
-        this.#accepted.payload.tree,
-      );
+    const read = async (): Promise<Change> => {
+      const trees = await this.#runs.trees();
+      const oldTree = await trees.readTreeId(this.#single.parent);
+      return this.#runs.change(oldTree, this.#accepted.payload.tree);
+    };
     return (this.#change ??= read());
   }
 }

@@ -36,11 +36,11 @@ export async function runPreviousTests(
 ): Promise<Map<string, Verdict> | null> {
   const found = new Map<string, Verdict>();
   for (const [index, spec] of specs.entries()) {
-    const verdict = trial.wants(spec)
-      ? await runEditedFiles(runs, restored, pairs[index]!, specs, trial)
-      : null;
+    if (!trial.wants(spec)) continue;
+    const verdict = await runEditedFiles(runs, restored, pairs[index]!, specs, trial);
     if (verdict !== null) found.set(spec.name, verdict);
   }
+
   const whole = await runs.verdicts(restored.tree, specs, {
     ...trial,
     wants: (spec) => trial.wants(spec) && !found.has(spec.name),
@@ -58,23 +58,17 @@ async function runEditedFiles(
 ): Promise<Verdict | null> {
   if (after === null || after.spec.command !== before.spec.command) return null;
   if (isStatic(after.spec)) {
-    return after.status === 'green' && !(await mayWeakenStaticChecks(runs, restored))
-      ? after
-      : null;
+    const isUnaffected = after.status === 'green' && !(await mayWeakenStaticChecks(runs, restored));
+    return isUnaffected ? after : null;
   }
 
   const edits = await selfContainedEdits(runs, restored, after.spec);
   if (edits?.length === 0) return after;
-  if (
-    edits === null ||
-    after.tests === null ||
-    before.tests === null ||
-    after.findings.length > 0
-  ) {
-    return null;
-  }
+  const afterTests = after.tests;
+  const hasNames = afterTests !== null && before.tests !== null;
+  if (edits === null || !hasNames || after.findings.length > 0) return null;
 
-  // Go runs a whole package, and its name starts those of the tests.
+  // Go runs a whole package.
   const isGo = edits[0]!.path.endsWith('.go');
   const pathsIn = (side: 'before' | 'after'): string[] =>
     edits.flatMap((file) => (file[side] !== null || isGo ? file.path : []));
@@ -82,9 +76,7 @@ async function runEditedFiles(
   const currentFiles = await runs.narrowed(after.spec, pathsIn('after'));
   const { directory } = previousFiles ?? currentFiles ?? after.spec;
   const places = (verdict: Verdict): Map<string, string> =>
-    isGo
-      ? new Map(Object.keys(verdict.tests!).map((test) => [test, test.split(' ')[0]!]))
-      : filesOfTests(verdict, directory);
+    isGo ? packagesOfGoTests(verdict) : filesOfTests(verdict, directory);
   const placeOf = places(after);
   if (placeOf.size === 0) return null;
 
@@ -93,13 +85,12 @@ async function runEditedFiles(
   const asWhole = (verdict: Verdict | undefined): Verdict | null => {
     if (verdict?.tests == null) return null;
     const hasPassed = verdict.status === 'green' || missesCoverageOnly(verdict);
-    if (!hasPassed && (verdict.status !== 'red' || testsInState(verdict, 'fail').length === 0)) {
-      return null;
-    }
+    const hasFailingTests = verdict.status === 'red' && testsInState(verdict, 'fail').length > 0;
+    if (!hasPassed && !hasFailingTests) return null;
 
     const repeated = new Set([...pathsIn('after'), ...places(verdict).values()]);
     const tests = new Map(
-      Object.entries(after.tests!).filter(([test]) => !repeated.has(placeOf.get(test) ?? '')),
+      Object.entries(afterTests).filter(([test]) => !repeated.has(placeOf.get(test) ?? '')),
     );
     const failsElsewhere = after.status === 'red' && [...tests.values()].includes('fail');
     for (const [title, state] of Object.entries(verdict.tests)) {
@@ -108,13 +99,11 @@ async function runEditedFiles(
       tests.set(placeOf.has(qualified) ? qualified : title, state);
     }
 
-    const outcome =
-      hasPassed && !failsElsewhere
-        ? ({ status: 'green', exitCode: 0 } as const)
-        : ({ status: 'red', exitCode: 1 } as const);
+    const isGreen = hasPassed && !failsElsewhere;
     return {
       ...verdict,
-      ...outcome,
+      status: isGreen ? 'green' : 'red',
+      exitCode: isGreen ? 0 : 1,
       tests: Object.fromEntries(tests),
       files: { ...after.files, ...verdict.files },
       counts: null,
@@ -130,19 +119,21 @@ async function runEditedFiles(
   const previous = asWhole(
     await runs.runNarrowed(restored.tree, specs, previousFiles, { ...trial, blames }),
   );
-  if (
-    previous === null ||
-    isGo ||
-    previousFailures({ before, after, previous }, runs.unstable, true).length === 0
-  ) {
-    return previous;
-  }
+  if (previous === null || isGo) return previous;
+  const failures = previousFailures({ before, after, previous }, runs.unstable, true);
+  if (failures.length === 0) return previous;
 
   // A failure must not come from running the files alone.
   const control =
     currentFiles &&
     asWhole(await runs.runNarrowed(runs.accepted.payload.tree, specs, currentFiles));
-  return Object.entries(after.tests).every(([test, state]) => control?.tests![test] === state)
-    ? previous
-    : null;
+  const isSameAlone = Object.entries(afterTests).every(
+    ([test, state]) => control?.tests?.[test] === state,
+  );
+  return isSameAlone ? previous : null;
+}
+
+/** The name of a Go test starts with its package. */
+function packagesOfGoTests({ tests }: Verdict): Map<string, string> {
+  return new Map(Object.keys(tests ?? {}).map((test) => [test, test.split(' ')[0]!]));
 }

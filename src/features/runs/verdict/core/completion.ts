@@ -1,5 +1,5 @@
 /**
- * Determines the evidence that a landed change completes its task. Evidence from tests is discarded
+ * Determines the evidence that a ready change completes its task. Evidence from tests is discarded
  * if screening (the static analysis of the diff) suggests that the tests pass for the wrong reason.
  */
 import type { work } from '../../contracts/index.ts';
@@ -55,21 +55,18 @@ export function completionEvidence(
   allowed: readonly work.ReviewKind[] = [],
 ): Completion {
   const { verifiedBy = [], newTests, measured } = found ?? {};
-  const proof = isDiscredited(attempt, found)
-    ? { verifiedBy: [] }
-    : { verifiedBy, ...(newTests === undefined ? {} : { newTests }) };
+  let proof: Completion = { verifiedBy };
+  if (isDiscredited(attempt, found)) proof = { verifiedBy: [] };
+  else if (newTests !== undefined) proof = { verifiedBy, newTests };
   if (measured === undefined) return proof;
-  const isHeld = [...(attempt.review ?? []), ...(found?.review ?? [])].some(
+
+  const reasons = [...(attempt.review ?? []), ...(found?.review ?? [])];
+  const isHeld = reasons.some(
     (reason) =>
       isFromScreening(reason) && !allowed.includes(reason.kind) && !isDisproved(reason, found),
   );
-  return {
-    ...proof,
-    evidence: {
-      ...measured,
-      label: evidenceLabel(proof.verifiedBy, measured, isHeld || measured.wasHeld),
-    },
-  };
+  const label = evidenceLabel(proof.verifiedBy, measured, isHeld || measured.wasHeld);
+  return { ...proof, evidence: { ...measured, label } };
 }
 
 export function isFromScreening({ kind }: work.ReviewReason): boolean {
@@ -91,12 +88,8 @@ export function assessedLabel(
  */
 export function assessedEvidence(attempt: work.AttemptRecord): work.Evidence | undefined {
   const { verifiedBy, evidence } = completionEvidence(attempt, attempt.assessment);
-  return (
-    evidence && {
-      ...evidence,
-      label: attempt.assessment!.label ?? unstoredLabel(verifiedBy, evidence),
-    }
-  );
+  if (evidence === undefined) return undefined;
+  return { ...evidence, label: attempt.assessment?.label ?? unstoredLabel(verifiedBy, evidence) };
 }
 
 /**
@@ -116,14 +109,13 @@ export function isDiscredited(
 }
 
 /**
- * Returns what the record of a landed or held task says about its evidence, including how its
+ * Returns what the record of a ready or held task says about its evidence, including how its
  * candidates compared.
  */
 export function taskEvidence({ comparison }: work.TaskRecord, completion: Completion): Completion {
   const { evidence } = completion;
-  return evidence === undefined || comparison === undefined
-    ? completion
-    : { ...completion, evidence: { ...evidence, candidates: comparison } };
+  if (evidence === undefined || comparison === undefined) return completion;
+  return { ...completion, evidence: { ...evidence, candidates: comparison } };
 }
 
 /** Adds to the measurements why the task has no reproduction, if one was attempted. */
@@ -142,9 +134,9 @@ export function missingResult({
   missing,
   requirements,
 }: work.NoReproduction): work.ReproductionResult {
-  const listed =
-    requirements === undefined ? {} : { requirements: untestedRequirements(requirements) };
-  return { ...missingReproduction(author, missing), ...listed };
+  const result = missingReproduction(author, missing);
+  if (requirements === undefined) return result;
+  return { ...result, requirements: untestedRequirements(requirements) };
 }
 
 export function missingReproduction(author: string, why: string): work.ReproductionResult {

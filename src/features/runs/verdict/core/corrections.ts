@@ -43,6 +43,7 @@ export function correctionConcerns(
     if (syntaxForPath(old.path) === null) {
       return `it edits ${old.path}, which may have expected values`;
     }
+
     const concern =
       findConcern(tokenize(old), tokenize(now), missing) ?? addedControlFlow(old, now, used);
     return concern === null ? [] : `it ${concern} in ${old.path}`;
@@ -62,17 +63,14 @@ function findConcern(
   if (constant !== undefined) {
     return `changes or removes the value ${constant.slice(0, QUOTED_CHARS_MAX)}`;
   }
-  const isSame = (a: readonly string[], b: readonly string[]): boolean =>
-    a.length === b.length &&
-    a.every(
-      (token, at) =>
-        unquoted(token) === unquoted(b[at]!) ||
-        (missing.includes(token) && !isNegation(token, b[at]!)),
-    );
+
+  const isKept = (old: string, now: string): boolean =>
+    unquoted(old) === unquoted(now) || (missing.includes(old) && !isNegation(old, now));
+  const isSame = (old: readonly string[], now: readonly string[]): boolean =>
+    old.length === now.length && old.every((token, at) => isKept(token, now[at]!));
   const assertion = firstAbsent(assertions(before), assertions(after), isSame);
-  return assertion === undefined
-    ? null
-    : `changes or removes the assertion ${assertion.join(' ').slice(0, QUOTED_CHARS_MAX)}`;
+  if (assertion === undefined) return null;
+  return `changes or removes the assertion ${assertion.join(' ').slice(0, QUOTED_CHARS_MAX)}`;
 }
 
 /** A helper needs its own control flow, but has no reason to skip a test. */
@@ -84,6 +82,7 @@ function addedControlFlow(old: TestFile, now: TestFile, used: ReadonlySet<string
     imports: (old.text.match(IMPORT) ?? []).join('\n'),
   };
   const tests = { ...now, text: withoutAddedHelpers(versions, (name) => used.has(name)) };
+
   const firstAdded = (file: TestFile, counts: (token: string) => boolean): string | undefined =>
     firstAbsent(tokenize(file).filter(counts), tokenize(old).filter(counts), (a, b) => a === b);
   const added =
@@ -100,7 +99,8 @@ function firstAbsent<T>(
 ): T | undefined {
   let matched = 0;
   for (const item of among) {
-    if (matched < wanted.length && isSame(wanted[matched]!, item)) matched += 1;
+    const next = wanted[matched];
+    if (next !== undefined && isSame(next, item)) matched += 1;
   }
   return wanted[matched];
 }
@@ -116,12 +116,14 @@ function assertions(tokens: readonly string[]): string[][] {
     const first = tokens
       .slice(start, lineEnd)
       .findIndex((token) => token === 'if' || ASSERTION.test(token));
-    const end = first < 0 ? lineEnd : statementEnd(tokens, start + first);
-    if (first >= 0) {
-      found.push(
-        tokens.slice(start, end).filter((token) => token !== '\n' && !WITHOUT_EFFECT.has(token)),
-      );
+    if (first < 0) {
+      start = lineEnd + 1;
+      continue;
     }
+
+    const end = statementEnd(tokens, start + first);
+    const statement = tokens.slice(start, end);
+    found.push(statement.filter((token) => token !== '\n' && !WITHOUT_EFFECT.has(token)));
     start = end + 1;
   }
   return found;
@@ -134,7 +136,7 @@ function assertions(tokens: readonly string[]): string[][] {
 function statementEnd(tokens: readonly string[], from: number): number {
   let depth = 0;
   for (let at = from; at < tokens.length; at += 1) {
-    const token = tokens[at]!;
+    const token = tokens[at];
     if (token === '(' || token === '[') depth += 1;
     else if (token === ')' || token === ']') depth -= 1;
     else if (token === '\n' && depth <= 0 && tokens[at + 1] !== '.') return at;

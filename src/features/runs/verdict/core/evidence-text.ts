@@ -17,12 +17,12 @@ const SECTION_CHARS_MAX = 10_000;
 const OWN_DIRECTORY =
   'a hunk or mutant was tried only against the checks whose directory holds its file';
 const COVERAGE_UNKNOWN = 'it is not known whether the tests run all of the changed code';
-/** How many items of a list are named. `brief` also leaves out why something was not measured. */
 const JOB_CHARS_MAX = 300;
+/** How many items of a list are named. `brief` also leaves out why something was not measured. */
 const NAMED = { brief: 2, normal: 3, full: 10 } as const;
 
 export type EvidenceDetail = keyof typeof NAMED;
-/** What to say instead for a landed change that has no evidence record. */
+/** What to say instead for a ready change that has no evidence record. */
 export const NOT_MEASURED = 'test strength not measured';
 /** The stored reasons for a measurement that nobody asked for. Only JSON lists those. */
 export const NEEDS_FULL = 'they are tried with --evidence full';
@@ -41,8 +41,9 @@ export function evidenceLines(
   detail: EvidenceDetail = 'normal',
   withResult = true,
 ): string[] {
+  const result = withResult ? reproductionLines(evidence.reproduction, NAMED[detail]) : [];
   return [
-    ...(withResult ? reproductionLines(evidence.reproduction, NAMED[detail]) : []),
+    ...result,
     ...requirementLines(evidence.reproduction?.requirements ?? []),
     ...correctionLines(evidence.reproduction?.correction, NAMED[detail]),
     ...objectionLines(evidence.reviewer, NAMED[detail]),
@@ -60,23 +61,19 @@ export function evidenceLines(
 export function uncheckedLines(measured: work.Measurements | undefined): string[] {
   if (measured === undefined) return [NOT_MEASURED];
   const { reproduction, hunks, notMeasured } = withoutUnrequested(measured);
-  const failing =
-    reproduction?.status === 'fails' ? reproductionLines(reproduction, NAMED.brief) : [];
-  const open = requirementLines(
-    (reproduction?.requirements ?? []).filter(({ status }) => status !== 'shown'),
-  );
-  const unmeasured = notMeasured.length === 0 ? [] : [notMeasuredClause(measured, notMeasured)];
-  const gaps = hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.brief), ...unmeasured];
-  const objections = measured.reviewer?.failed
-    ? objectionLines(measured.reviewer, NAMED.brief).slice(0, 1)
-    : [];
-  return [
-    ...failing,
-    ...objections,
-    ...open,
-    ...gaps,
-    ...serviceLines(measured, NAMED.brief, false),
-  ].map(oneLine);
+
+  const lines: string[] = [];
+  if (reproduction?.status === 'fails') lines.push(...reproductionLines(reproduction, NAMED.brief));
+  if (measured.reviewer?.failed) {
+    lines.push(...objectionLines(measured.reviewer, NAMED.brief).slice(0, 1));
+  }
+  const open = (reproduction?.requirements ?? []).filter(({ status }) => status !== 'shown');
+  lines.push(...requirementLines(open));
+  if (hunks?.total !== 0) {
+    lines.push(...gapLines(measured, NAMED.brief));
+    if (notMeasured.length > 0) lines.push(notMeasuredClause(measured, notMeasured));
+  }
+  return [...lines, ...serviceLines(measured, NAMED.brief, false)].map(oneLine);
 }
 
 /**
@@ -85,13 +82,13 @@ export function uncheckedLines(measured: work.Measurements | undefined): string[
  */
 export function evidenceWarnings(measured: work.Measurements): string[] {
   const { reproduction } = measured;
-  const caveats = reproductionLines(reproduction, NAMED.brief).slice(
-    reproduction?.status === 'missing' ? 0 : 1,
-  );
+  const lines = reproductionLines(reproduction, NAMED.brief);
+  // The first line is the result, unless there is no reproduction.
+  const caveats = reproduction?.status === 'missing' ? lines : lines.slice(1);
+
   const correction = correctionLines(reproduction?.correction, NAMED.brief).join(' ');
-  return [...caveats, ...(correction === '' ? [] : [correction]), ...uncheckedLines(measured)].map(
-    oneLine,
-  );
+  if (correction !== '') caveats.push(correction);
+  return [...caveats, ...uncheckedLines(measured)].map(oneLine);
 }
 
 /**
@@ -99,18 +96,15 @@ export function evidenceWarnings(measured: work.Measurements): string[] {
  * Empty if there is nothing to say.
  */
 export function evidenceMarkdown(evidence: Described): string {
-  const list = evidenceLines(evidence, 'full').map((line) => `- ${escapeMarkdown(line)}`);
-  const output =
-    evidence.reproduction?.status === 'fails' ? evidence.reproduction.detail.trim() : '';
-  const sides = objectionSections(evidence.reviewer).flatMap(({ heading, text }) => [
-    '',
-    `${escapeMarkdown(heading)}:`,
-    '',
-    fenced(text, SECTION_CHARS_MAX),
-  ]);
-  return [...list, ...(output === '' ? [] : ['', fenced(output, OUTPUT_CHARS_MAX)]), ...sides].join(
-    '\n',
-  );
+  const { reproduction, reviewer } = evidence;
+  const lines = evidenceLines(evidence, 'full').map((line) => `- ${escapeMarkdown(line)}`);
+
+  const output = reproduction?.status === 'fails' ? reproduction.detail.trim() : '';
+  if (output !== '') lines.push('', fenced(output, OUTPUT_CHARS_MAX));
+  for (const { heading, text } of objectionSections(reviewer)) {
+    lines.push('', `${escapeMarkdown(heading)}:`, '', fenced(text, SECTION_CHARS_MAX));
+  }
+  return lines.join('\n');
 }
 
 /** Both sides of a shown objection that stands. Empty if there is none. */
@@ -147,20 +141,17 @@ export function reviewerLines(measured: work.Measurements | undefined): string[]
   if (measured === undefined) return [COVERAGE_UNKNOWN];
   const { reproduction, hunks, notMeasured } = measured;
   const [_result, ...caveats] = reproductionLines(reproduction, NAMED.full);
-  const isUnknown =
-    notMeasured.some(({ what }) => what === 'lines') &&
-    notMeasured.some(({ what }) => what === 'hunks');
-  return [
-    ...caveats,
-    ...objectionLines(measured.reviewer, NAMED.full),
-    ...(reproduction?.correction === undefined
-      ? []
-      : [correctionLines(reproduction.correction, NAMED.normal).join(' ')]),
-    ...(hunks?.total === 0
-      ? []
-      : [...gapLines(measured, NAMED.full), ...(isUnknown ? [COVERAGE_UNKNOWN] : [])]),
-    ...serviceLines(measured, NAMED.full, false),
-  ];
+
+  const lines = [...caveats, ...objectionLines(measured.reviewer, NAMED.full)];
+  if (reproduction?.correction !== undefined) {
+    lines.push(correctionLines(reproduction.correction, NAMED.normal).join(' '));
+  }
+  if (hunks?.total !== 0) {
+    lines.push(...gapLines(measured, NAMED.full));
+    const unmeasured = notMeasured.map(({ what }) => what);
+    if (unmeasured.includes('lines') && unmeasured.includes('hunks')) lines.push(COVERAGE_UNKNOWN);
+  }
+  return [...lines, ...serviceLines(measured, NAMED.full, false)];
 }
 
 /** Without `withApplied`, only what was left out. */
@@ -169,17 +160,17 @@ function serviceLines(
   named: number,
   withApplied: boolean,
 ): string[] {
-  const isFull = named >= NAMED.full;
-  const shown = isFull
-    ? jobsNotRun
-    : jobsNotRun.slice(0, named + 1).map((job) => truncate(job, JOB_CHARS_MAX));
+  let shown = jobsNotRun;
+  if (named < NAMED.full) {
+    shown = jobsNotRun.slice(0, named + 1).map((job) => truncate(job, JOB_CHARS_MAX));
+  }
   const jobs = shown.map((job) => `not checked: CI's job ${job}`);
   if (shown.length < jobsNotRun.length) {
     jobs.push(`not checked: more of CI's jobs, which skein review lists`);
   }
-  return migrations === undefined
-    ? jobs
-    : [...migrationLines(migrations, named, withApplied), ...jobs];
+
+  if (migrations === undefined) return jobs;
+  return [...migrationLines(migrations, named, withApplied), ...jobs];
 }
 
 function migrationLines(
@@ -192,24 +183,23 @@ function migrationLines(
     return unobservedMigrationLines(migrations, listed(paths, total, named), withApplied);
   }
 
-  const lines = applied.flatMap((step) => {
+  const lines: string[] = [];
+  for (const step of applied) {
     const files = listed(step.paths, step.paths.length, named);
-    const onEmpty = withApplied
-      ? [`${files}: \`${step.check}\` passed on an empty ${step.database}`]
-      : [];
+    if (withApplied) lines.push(`${files}: \`${step.check}\` passed on an empty ${step.database}`);
+
     const upgrade = `${files}: the upgrade of the base's database`;
-    if (step.upgrade === 'passed') return withApplied ? [...onEmpty, `${upgrade} passed`] : [];
-    return [
-      ...onEmpty,
-      `${upgrade} ${step.upgrade === 'failed' ? 'fails' : 'is untested'}: ${step.why}`,
-    ];
-  });
+    if (step.upgrade === 'failed') lines.push(`${upgrade} fails: ${step.why}`);
+    else if (step.upgrade !== 'passed') lines.push(`${upgrade} is untested: ${step.why}`);
+    else if (withApplied) lines.push(`${upgrade} passed`);
+  }
+
   const rest = paths.filter((path) => !applied.some((step) => step.paths.includes(path)));
-  const names = listed(rest, rest.length, named);
-  if (rest.length > 0 && unobserved === undefined) {
-    lines.push(`nothing applied ${names}`);
-  } else if (rest.length > 0) {
-    lines.push(`no check is known to apply ${names}${unobserved ? `: ${unobserved}` : ''}`);
+  if (rest.length > 0) {
+    const names = listed(rest, rest.length, named);
+    if (unobserved === undefined) lines.push(`nothing applied ${names}`);
+    else if (unobserved) lines.push(`no check is known to apply ${names}: ${unobserved}`);
+    else lines.push(`no check is known to apply ${names}`);
   }
   if (total > paths.length) {
     lines.push(`no check is known to apply ${plural(total - paths.length, 'more migration')}`);
@@ -221,32 +211,25 @@ function migrationLines(
 function pictureLines(pictures: work.Pictures | undefined): string[] {
   if (pictures === undefined) return [];
   const { changed, unchanged, leftOut, files } = pictures;
-  const sources = [
-    ...(changed === 0
-      ? []
-      : [`${files === 0 ? '' : `${changed} `}taken by the change's own tests`]),
-    ...(files === 0 ? [] : [plural(files, 'image file')]),
-  ];
-  const total = `${plural(changed + files, 'picture')} changed${files === 0 ? ',' : ':'} ${joined(sources)}`;
-  const clauses = [
-    ...(sources.length > 0
-      ? [total]
-      : unchanged > 0
-        ? [`no picture changed, of ${unchanged} that the tests take`]
-        : []),
-    ...(leftOut === 0 ? [] : [`${plural(leftOut, 'picture')} not kept`]),
-  ];
-  return clauses.length === 0 ? [] : [clauses.join('; ')];
+  const total = `${plural(changed + files, 'picture')} changed`;
+  const byTests = "taken by the change's own tests";
+  const imageFiles = plural(files, 'image file');
+
+  const clauses: string[] = [];
+  if (changed > 0 && files > 0) clauses.push(`${total}: ${changed} ${byTests} and ${imageFiles}`);
+  else if (changed > 0) clauses.push(`${total}, ${byTests}`);
+  else if (files > 0) clauses.push(`${total}: ${imageFiles}`);
+  else if (unchanged > 0) clauses.push(`no picture changed, of ${unchanged} that the tests take`);
+  if (leftOut > 0) clauses.push(`${plural(leftOut, 'picture')} not kept`);
+  return clausesLine(clauses);
 }
 
 function withoutUnrequested(measured: work.Measurements): work.Measurements {
-  return {
-    ...measured,
-    notMeasured: measured.notMeasured.filter(
-      ({ what, why }) =>
-        why !== NEEDS_FULL && why !== SWITCHED_OFF && (why !== NO_TESTS || what === 'lines'),
-    ),
-  };
+  const notMeasured = measured.notMeasured.filter(({ what, why }) => {
+    if (why === NO_TESTS) return what === 'lines';
+    return why !== NEEDS_FULL && why !== SWITCHED_OFF;
+  });
+  return { ...measured, notMeasured };
 }
 
 function reproductionLines(
@@ -261,19 +244,18 @@ function reproductionLines(
   }
   if (status === 'fails') {
     const names = failing.length === 0 ? '' : `: ${listed(failing, failed, named)}`;
-    return [
-      `reproduction: ${plural(failed, 'test')} ${failed === 1 ? 'fails' : 'fail'} with the change${names}`,
-    ];
+    const fail = failed === 1 ? 'fails' : 'fail';
+    return [`reproduction: ${plural(failed, 'test')} ${fail} with the change${names}`];
   }
-  return [
-    `reproduction: ${plural(total, 'test')} failed before and ${total === 1 ? 'passes' : 'pass'} now`,
-    ...(reason === '' ? [] : [`the reproduction is not part of the change: ${reason}`]),
-    ...(notRunByChecks.length === 0
-      ? []
-      : [
-          `no check reports the tests in ${listed(notRunByChecks, notRunByChecks.length, named)}: add them to one, or they protect nothing`,
-        ]),
-  ];
+
+  const pass = total === 1 ? 'passes' : 'pass';
+  const lines = [`reproduction: ${plural(total, 'test')} failed before and ${pass} now`];
+  if (reason !== '') lines.push(`the reproduction is not part of the change: ${reason}`);
+  if (notRunByChecks.length > 0) {
+    const files = listed(notRunByChecks, notRunByChecks.length, named);
+    lines.push(`no check reports the tests in ${files}: add them to one, or they protect nothing`);
+  }
+  return lines;
 }
 
 /** Leaves out the one requirement that stands for a reproduction without a list. */
@@ -286,7 +268,8 @@ export function listedRequirements(
 function requirementLines(requirements: readonly work.RequirementResult[]): string[] {
   return listedRequirements(requirements).map(({ text, status, tests, why = '' }) => {
     if (status === 'left') return `left to the reviewer: ${text} (${why})`;
-    return `${status === 'shown' ? 'shown by' : 'failing in'} ${plural(tests, 'test')}: ${text}`;
+    const outcome = status === 'shown' ? 'shown by' : 'failing in';
+    return `${outcome} ${plural(tests, 'test')}: ${text}`;
   });
 }
 
@@ -296,9 +279,8 @@ function objectionLines(reviewer: work.ReviewerEvidence | undefined, named: numb
   const lines: string[] = [];
   if (failed > 0) lines.push(`the reviewer's tests show ${describeObjections(reviewer, named)}`);
   if (repaired.length > 0) {
-    lines.push(
-      `repaired after the reviewer showed ${describeObjections({ objections: repaired, failed: repaired.length }, named)}`,
-    );
+    const objections = describeObjections({ objections: repaired, failed: repaired.length }, named);
+    lines.push(`repaired after the reviewer showed ${objections}`);
   }
   if (committed.length > 0) {
     lines.push(`the reviewer added ${listed(committed, committed.length, named)}`);
@@ -311,74 +293,66 @@ function correctionLines(correction: work.Correction | undefined, named: number)
   if (correction === undefined) return [];
   const lines = correction.diff.split('\n');
   const shown = lines.slice(0, 2 * named + 1).map((line) => truncate(line, NAME_CHARS_MAX, '...'));
-  const more =
-    lines.length > shown.length ? [`and ${plural(lines.length - shown.length, 'more line')}`] : [];
+  const omitted = lines.length - shown.length;
+  const more = omitted > 0 ? [`and ${plural(omitted, 'more line')}`] : [];
   const [first = 'nothing but whitespace', ...rest] = shown.filter((line) => line !== '');
   return [`its author corrected the reproduction after seeing it fail: ${first}`, ...rest, ...more];
 }
 
 function strengthLines(strength: work.TestStrength, detail: EvidenceDetail): string[] {
   if (strength.hunks?.total === 0) return [];
+  const { notMeasured, otherChecks = [] } = strength;
   const counts = countClauses(strength);
   const gaps = gapLines(strength, NAMED[detail]);
-  const { otherChecks = [] } = strength;
-  const scope =
-    otherChecks.length === 0
-      ? []
-      : [
-          `${OWN_DIRECTORY}, which leaves out ${listed(otherChecks, otherChecks.length, NAMED[detail])}`,
-        ];
-
-  if (detail === 'brief') {
-    const clauses = [
-      ...counts,
-      ...(strength.notMeasured.length === 0
-        ? []
-        : [notMeasuredClause(strength, strength.notMeasured)]),
-    ];
-    const remedy = strength.notMeasured.find(
-      ({ what, why }) => what === 'lines' && why !== NO_TESTS,
-    );
-    if (counts.length === 0 && remedy !== undefined) clauses.push(remedy.why);
-    return [
-      ...(clauses.length === 0 ? [] : [clauses.join('; ')]),
-      ...gaps,
-      ...(gaps.length === 0 ? [] : scope),
-    ];
+  const scope: string[] = [];
+  if (otherChecks.length > 0) {
+    const names = listed(otherChecks, otherChecks.length, NAMED[detail]);
+    scope.push(`${OWN_DIRECTORY}, which leaves out ${names}`);
   }
 
-  const reasons = [...new Set(strength.notMeasured.map(({ why }) => why))].map((reason) => {
-    const entries = strength.notMeasured.filter(({ why }) => why === reason);
-    return `${notMeasuredClause(strength, entries)}: ${truncate(reason, REASON_CHARS_MAX, '...')}`;
-  });
-  const unbuildable = trialKinds(strength).flatMap(([noun, trials]) =>
-    trials.unbuildable === 0 ? [] : [plural(trials.unbuildable, noun)],
-  );
-  return [
-    ...(counts.length === 0 ? [] : [counts.join('; ')]),
-    ...gaps,
-    ...scope,
-    ...(unbuildable.length === 0
-      ? []
-      : [`not counted, because the code no longer built: ${joined(unbuildable)}`]),
-    ...reasons,
-  ];
+  if (detail === 'brief') {
+    const clauses = [...counts];
+    if (notMeasured.length > 0) clauses.push(notMeasuredClause(strength, notMeasured));
+    const remedy = notMeasured.find(({ what, why }) => what === 'lines' && why !== NO_TESTS);
+    if (counts.length === 0 && remedy !== undefined) clauses.push(remedy.why);
+    if (gaps.length === 0) return clausesLine(clauses);
+    return [...clausesLine(clauses), ...gaps, ...scope];
+  }
+
+  const lines = [...clausesLine(counts), ...gaps, ...scope];
+  const unbuildable = trialKinds(strength)
+    .filter((kind) => kind.unbuildable > 0)
+    .map((kind) => plural(kind.unbuildable, kind.noun));
+  if (unbuildable.length > 0) {
+    lines.push(`not counted, because the code no longer built: ${joined(unbuildable)}`);
+  }
+
+  for (const reason of new Set(notMeasured.map(({ why }) => why))) {
+    const entries = notMeasured.filter(({ why }) => why === reason);
+    const clause = notMeasuredClause(strength, entries);
+    lines.push(`${clause}: ${truncate(reason, REASON_CHARS_MAX, '...')}`);
+  }
+  return lines;
 }
 
 /** Only the faults that gave a result are counted. */
 function countClauses(strength: work.TestStrength): string[] {
   const { lines } = strength;
-  const tried = trialKinds(strength).filter(([, { caught, survived }]) => caught + survived > 0);
-  const shares = tried.map(
-    ([noun, { caught, survived }]) => `${caught} of ${plural(caught + survived, noun)}`,
-  );
-  const isSingle = tried.length === 1 && tried[0]![1].caught + tried[0]![1].survived === 1;
-  return [
-    ...(lines === undefined || lines.total === 0
-      ? []
-      : [`${lines.ran} of ${plural(lines.total, 'changed line')} ran`]),
-    ...(shares.length === 0 ? [] : [`${joined(shares)} ${isSingle ? 'was' : 'were'} caught`]),
-  ];
+  const clauses: string[] = [];
+  if (lines !== undefined && lines.total > 0) {
+    clauses.push(`${lines.ran} of ${plural(lines.total, 'changed line')} ran`);
+  }
+
+  const shares: string[] = [];
+  let triedTotal = 0;
+  for (const { noun, caught, survived } of trialKinds(strength)) {
+    const tried = caught + survived;
+    if (tried > 0) shares.push(`${caught} of ${plural(tried, noun)}`);
+    triedTotal += tried;
+  }
+  const were = triedTotal === 1 ? 'was' : 'were';
+  if (shares.length > 0) clauses.push(`${joined(shares)} ${were} caught`);
+  return clauses;
 }
 
 /**
@@ -393,8 +367,8 @@ function gapLines({ lines, hunks, mutants }: work.TestStrength, named: number): 
   const gaps: string[] = [];
   if (lines !== undefined && notRun.length > 0) {
     const shown = notRun.slice(0, named);
-    const rest =
-      lines.total - lines.ran - shown.reduce((sum, { from, to }) => sum + to - from + 1, 0);
+    const shownLines = shown.reduce((sum, { from, to }) => sum + to - from + 1, 0);
+    const rest = lines.total - lines.ran - shownLines;
     // A range may span blank lines and comments, so the remainder is only known to exist, not how
     // large it is.
     const more = notRun.length > shown.length || rest > 0 ? ' and more' : '';
@@ -403,18 +377,16 @@ function gapLines({ lines, hunks, mutants }: work.TestStrength, named: number): 
 
   const unnoticed = hunks?.survivors.filter(ran).map(formatLineRange) ?? [];
   if (hunks !== undefined && unnoticed.length > 0) {
-    gaps.push(
-      `no test notices the change to ${listed(unnoticed, unnoticed.length + unlisted(hunks), named)}`,
-    );
+    const ranges = listed(unnoticed, unnoticed.length + unlisted(hunks), named);
+    gaps.push(`no test notices the change to ${ranges}`);
   }
 
   const survivors = (mutants?.survivors ?? [])
     .filter(({ path, line }) => ran({ path, from: line, to: line }))
     .map(({ path, line, change }) => `${change} at ${path}:${line}`);
   if (mutants !== undefined && survivors.length > 0) {
-    gaps.push(
-      `no test would notice if ${listed(survivors, survivors.length + unlisted(mutants), named, '; ')}`,
-    );
+    const changes = listed(survivors, survivors.length + unlisted(mutants), named, '; ');
+    gaps.push(`no test would notice if ${changes}`);
   }
   return gaps;
 }
@@ -424,10 +396,11 @@ function notMeasuredClause(
   strength: work.TestStrength,
   entries: work.TestStrength['notMeasured'],
 ): string {
-  if (countClauses(strength).length === 0 && new Set(entries.map(({ what }) => what)).size === 3) {
-    return NOT_MEASURED;
-  }
-  const subjects = [...new Set(entries.map(({ what }) => what))].map((what) => {
+  const unmeasured = [...new Set(entries.map(({ what }) => what))];
+  const isNothingMeasured = countClauses(strength).length === 0 && unmeasured.length === 3;
+  if (isNothingMeasured) return NOT_MEASURED;
+
+  const subjects = unmeasured.map((what) => {
     if (what === 'lines') return (strength.lines?.total ?? 0) > 0 ? 'other lines' : 'line coverage';
     const { total = 0, caught = 0, survived = 0, unbuildable = 0 } = strength[what] ?? {};
     if (caught + survived === 0) return what;
@@ -445,23 +418,29 @@ export function differenceLines(
   if (candidates === undefined) return [];
   const shown = candidates.differences.slice(0, named);
   const omitted = candidates.differences.length - shown.length + candidates.differencesOmitted;
+
   const lines = shown.map(({ test, passes, fails }) => {
-    const passing = `passed by ${passes.length === 1 ? 'attempt' : 'attempts'} ${attemptNumbers(passes)}`;
-    return `attempts ${attemptNumbers([...passes, ...fails])} differ on: ${truncate(test, NAME_CHARS_MAX, '...')} (${passing})`;
+    const all = attemptNumbers([...passes, ...fails]);
+    const name = truncate(test, NAME_CHARS_MAX, '...');
+    const noun = passes.length === 1 ? 'attempt' : 'attempts';
+    return `attempts ${all} differ on: ${name} (passed by ${noun} ${attemptNumbers(passes)})`;
   });
-  return omitted === 0
-    ? lines
-    : [...lines, `the attempts differ on ${plural(omitted, 'more test')}`];
+  if (omitted > 0) lines.push(`the attempts differ on ${plural(omitted, 'more test')}`);
+  return lines;
 }
 
-function trialKinds({
-  hunks,
-  mutants,
-}: work.TestStrength): (readonly [string, work.Trials<unknown>])[] {
-  return [
-    ...(hunks === undefined ? [] : [['reverted hunk', hunks] as const]),
-    ...(mutants === undefined ? [] : [['mutant', mutants] as const]),
-  ];
+type TrialKind = work.Trials<unknown> & { readonly noun: string };
+
+function trialKinds({ hunks, mutants }: work.TestStrength): TrialKind[] {
+  const kinds: TrialKind[] = [];
+  if (hunks !== undefined) kinds.push({ ...hunks, noun: 'reverted hunk' });
+  if (mutants !== undefined) kinds.push({ ...mutants, noun: 'mutant' });
+  return kinds;
+}
+
+/** One line with all the clauses, or no line if there are none. */
+function clausesLine(clauses: readonly string[]): string[] {
+  return clauses.length === 0 ? [] : [clauses.join('; ')];
 }
 
 function unlisted({ survived, survivors }: work.Trials<unknown>): number {
@@ -472,7 +451,8 @@ function listed(items: readonly string[], total: number, named: number, separato
   const shown = items
     .slice(0, named)
     .map((item) => truncate(item, NAME_CHARS_MAX + REASON_CHARS_MAX, '...'));
-  return `${shown.join(separator)}${total > shown.length ? ` and ${total - shown.length} more` : ''}`;
+  const more = total > shown.length ? ` and ${total - shown.length} more` : '';
+  return shown.join(separator) + more;
 }
 
 function attemptNumbers(numbers: readonly number[]): string {

@@ -84,18 +84,7 @@ export function failureText(input: FailureInput): string {
       `This change conflicts with work that landed in the meantime. Conflicting files: ${formatFileList(conflicts)}.`,
     );
   }
-  if (violations.length > 0) {
-    const shown = violations
-      .slice(0, VIOLATIONS_SHOWN)
-      .map((violation) => `- ${violation.rule}: ${oneLine(violation.detail)}`);
-    if (violations.length > shown.length) {
-      shown.push(`- and ${violations.length - shown.length} more`);
-    }
-    parts.push(`The change was rejected:\n${shown.join('\n')}`);
-    const rules = [...new Set(violations.map((violation) => violation.rule))];
-    parts.push(`What to do:\n${rules.map((rule) => `- ${advice[rule]}`).join('\n')}`);
-  }
-
+  if (violations.length > 0) parts.push(violationsText(violations));
   if (parts.length === 0) parts.push('The change did not land.');
   if (edits !== undefined) parts.push(editsText(edits));
   let text = truncateBytes(parts.join('\n\n'), FAILURE_MAX - 512, 'start');
@@ -103,20 +92,45 @@ export function failureText(input: FailureInput): string {
   const rejectingVerdicts = verdicts
     .filter((verdict) => verdict.status !== 'green' && hasViolationFor(verdict.check, violations))
     .slice(0, CHECKS_SHOWN);
-  rejectingVerdicts.forEach((verdict, i) => {
+  for (const [index, verdict] of rejectingVerdicts.entries()) {
     // The checks share the remaining space equally. Space that one check does not use goes to the
     // later checks.
-    const available = Math.floor((FAILURE_MAX - byteLength(text)) / (rejectingVerdicts.length - i));
+    const checksLeft = rejectingVerdicts.length - index;
+    const available = Math.floor((FAILURE_MAX - byteLength(text)) / checksLeft);
     const output = Object.hasOwn(outputs, verdict.check) ? outputs[verdict.check]! : verdict.tail;
-    const outcome =
-      verdict.status === 'red' ? `exit code ${verdict.exitCode ?? 'none'}` : verdict.status;
-    const head = `\n\nOutput of \`${truncateBytes(oneLine(verdict.check), 200, 'start')}\` (${outcome}):\n`;
-    const clean = stripControlCharacters(output);
-    const fence = '`'.repeat(longestBacktickRun(clean) + 1);
-    const space = available - byteLength(head) - 2 * fence.length - 2;
-    if (space >= 200 && clean !== '') text += `${head}${fence}\n${excerpt(clean, space)}\n${fence}`;
-  });
+    text += outputSection(verdict, output, available);
+  }
   return truncateBytes(text, FAILURE_MAX, 'start');
+}
+
+/** Lists the violations, followed by the advice for their rules. */
+function violationsText(violations: readonly work.Violation[]): string {
+  const shown = violations
+    .slice(0, VIOLATIONS_SHOWN)
+    .map(({ rule, detail }) => `- ${rule}: ${oneLine(detail)}`);
+  const omitted = violations.length - shown.length;
+  if (omitted > 0) shown.push(`- and ${omitted} more`);
+
+  const rules = new Set(violations.map(({ rule }) => rule));
+  const steps = [...rules].map((rule) => `- ${advice[rule]}`);
+  return `The change was rejected:\n${shown.join('\n')}\n\nWhat to do:\n${steps.join('\n')}`;
+}
+
+/** Quotes a check's output in at most `available` bytes. Empty if too little of it would fit. */
+function outputSection(
+  { check, status, exitCode }: work.CheckVerdict,
+  output: string,
+  available: number,
+): string {
+  const name = truncateBytes(oneLine(check), 200, 'start');
+  const outcome = status === 'red' ? `exit code ${exitCode ?? 'none'}` : status;
+  const head = `\n\nOutput of \`${name}\` (${outcome}):\n`;
+
+  const clean = stripControlCharacters(output);
+  const fence = '`'.repeat(longestBacktickRun(clean) + 1);
+  const space = available - byteLength(head) - 2 * fence.length - 2;
+  if (space < 200 || clean === '') return '';
+  return `${head}${fence}\n${excerpt(clean, space)}\n${fence}`;
 }
 
 /** Tells the agent whether its earlier edits are still in the workspace. */
@@ -125,17 +139,15 @@ export function editsText(edits: {
   readonly files: readonly string[];
 }): string {
   if (edits.files.length === 0) return 'The workspace holds no earlier edit.';
-  return edits.kept
-    ? `Your edits are still in the workspace: ${formatFileList(edits.files)}.`
-    : `Your edits to these files were reverted: ${formatFileList(edits.files)}.`;
+  const files = formatFileList(edits.files);
+  if (edits.kept) return `Your edits are still in the workspace: ${files}.`;
+  return `Your edits to these files were reverted: ${files}.`;
 }
 
 function formatFileList(files: readonly string[]): string {
   const shown = files.slice(0, FILES_SHOWN).map((file) => oneLine(file));
-  return (
-    shown.join(', ') +
-    (files.length > shown.length ? ` and ${files.length - shown.length} more` : '')
-  );
+  const more = files.length > shown.length ? ` and ${files.length - shown.length} more` : '';
+  return shown.join(', ') + more;
 }
 
 /**
@@ -158,13 +170,14 @@ const FAILURE_LINE =
 function excerpt(text: string, max: number): string {
   if (byteLength(text) <= max) return text;
 
-  const lines = text.split('\n');
-  const first = lines.findIndex((line) => FAILURE_LINE.test(line.slice(0, 400)));
   const available = max - 60; // reserves space for two omission markers
   const last = truncateBytes(text, Math.floor(available / 2), 'end');
-  const start = first < 0 ? 0 : Math.max(0, first - LEAD_LINES);
-  const offset = lines.slice(0, start).reduce((sum, line) => sum + line.length + 1, 0);
   const headEnd = text.length - last.length;
+
+  const lines = text.split('\n');
+  const firstFailure = lines.findIndex((line) => FAILURE_LINE.test(line.slice(0, 400)));
+  const start = Math.max(0, firstFailure - LEAD_LINES);
+  const offset = lines.slice(0, start).reduce((sum, line) => sum + line.length + 1, 0);
   // The first failure already lies in the last lines, so show only the end.
   if (offset >= headEnd) {
     return `[${offset} characters left out]\n${truncateBytes(text, available, 'end')}`;
@@ -172,7 +185,9 @@ function excerpt(text: string, max: number): string {
 
   const head = truncateBytes(text.slice(offset, headEnd), available - byteLength(last), 'start');
   const missing = headEnd - offset - head.length;
-  return `${offset > 0 ? '[...]\n' : ''}${head}${missing > 0 ? `\n[${missing} characters left out]\n` : ''}${last}`;
+  const leadMarker = offset > 0 ? '[...]\n' : '';
+  const gapMarker = missing > 0 ? `\n[${missing} characters left out]\n` : '';
+  return leadMarker + head + gapMarker + last;
 }
 
 const escapes =
@@ -214,6 +229,7 @@ function truncateBytes(text: string, max: number, keep: 'start' | 'end'): string
   const bytes = utf8(near);
   // The round trip replaces a split surrogate pair with U+FFFD.
   if (bytes.length <= limit) return fromUtf8(bytes);
+
   let from = keep === 'start' ? 0 : bytes.length - limit;
   let end = keep === 'start' ? limit : bytes.length;
   // Move both ends off UTF-8 continuation bytes (10xxxxxx), so that no character is split.

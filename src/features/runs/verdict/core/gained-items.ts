@@ -42,34 +42,17 @@ export function withGainedItems(
   isNamed: (name: string) => boolean,
 ): string {
   // Other data files may just as well be inputs.
-  if (!isCode(path) && !(EXPECTATION.test(path) && /\.(?:json|snap)$/.test(path))) return before;
+  const isExpectedData = EXPECTATION.test(path) && /\.(?:json|snap)$/.test(path);
+  if (!isCode(path) && !isExpectedData) return before;
+
   const old = readSource(path, withOpenSnapshots(path, before));
   const now = readSource(path, withOpenSnapshots(path, after));
   const oldValues = groupBy(findCollections(old), (at) => labelOf(old, at));
   const newValues = groupBy(findCollections(now), (at) => labelOf(now, at));
   const comparison = { old, now, isNamed, inputs: namesOfInputs(old) };
-
-  const pairs = [...oldValues].flatMap(([label, olds]) => {
-    const news = newValues.get(label) ?? [];
-    const gains = (from: number, to: number): boolean =>
-      (countGains(comparison, from, to, 0) ?? 0) > 0;
-    if (olds.length === news.length) {
-      return olds
-        .map((from, index) => ({ from, to: news[index]! }))
-        .filter(({ from, to }) => gains(from, to));
-    }
-
-    // Values were also added or removed, so their positions say nothing.
-    const unchanged = groupBy(news, (at) => joinTokens(now, bracket(now, at)));
-    const changed = olds.filter(
-      (at) => unchanged.get(joinTokens(old, bracket(old, at)))?.pop() === undefined,
-    );
-    const candidates = [...unchanged.values()].flat().toSorted((a, b) => a - b);
-    return changed.flatMap((from) => {
-      const index = candidates.slice(0, CANDIDATES_MAX).findIndex((to) => gains(from, to));
-      return index < 0 ? [] : { from, to: candidates.splice(index, 1)[0]! };
-    });
-  });
+  const pairs = [...oldValues].flatMap(([label, olds]) =>
+    pairGainingValues(comparison, olds, newValues.get(label) ?? []),
+  );
 
   let result = '';
   let offset = 0;
@@ -84,6 +67,37 @@ export function withGainedItems(
 }
 
 /**
+ * Pairs each old value that only gains items with its new version. The values have the same label,
+ * and are given as the indexes of their opening brackets.
+ */
+function pairGainingValues(
+  comparison: Comparison,
+  olds: readonly number[],
+  news: readonly number[],
+): { from: number; to: number }[] {
+  const { old, now } = comparison;
+  const gains = (from: number, to: number): boolean =>
+    (countGains(comparison, from, to, 0) ?? 0) > 0;
+  if (olds.length === news.length) {
+    return olds
+      .map((from, index) => ({ from, to: news[index]! }))
+      .filter(({ from, to }) => gains(from, to));
+  }
+
+  // Values were also added or removed, so their positions say nothing. Each unchanged value takes
+  // its copy out of `unmatched`.
+  const unmatched = groupBy(news, (at) => bracketText(now, at));
+  const changed = olds.filter((at) => unmatched.get(bracketText(old, at))?.pop() === undefined);
+  const candidates = [...unmatched.values()].flat().toSorted((a, b) => a - b);
+  return changed.flatMap((from) => {
+    const to = candidates.slice(0, CANDIDATES_MAX).find((candidate) => gains(from, candidate));
+    if (to === undefined) return [];
+    candidates.splice(candidates.indexOf(to), 1);
+    return { from, to };
+  });
+}
+
+/**
  * Blanks the backticks around Jest's and Vitest's snapshots, so that their content is read as
  * values.
  */
@@ -94,21 +108,26 @@ function withOpenSnapshots(path: string, text: string): string {
   return text.replaceAll(snapshot, '$1 $2 ');
 }
 
-const bracket = ({ tokens }: Source, open: number): Span => ({
-  start: open,
-  end: tokens[open]!.last + 1,
-});
-const characters = ({ tokens }: Source, open: number): Span => ({
-  start: tokens[open]!.start,
-  end: tokens[tokens[open]!.last]!.end,
-});
+function bracketText(source: Source, open: number): string {
+  return joinTokens(source, { start: open, end: source.tokens[open]!.last + 1 });
+}
+
+/** The range of characters from the bracket at `open` to the one that closes it. */
+function characters({ tokens }: Source, open: number): Span {
+  const { start, last } = tokens[open]!;
+  return { start, end: tokens[last]!.end };
+}
 
 /** What precedes a value on its line, such as `expected =`. */
 function labelOf(source: Source, open: number): string {
-  return joinTokens(source, {
-    start: Math.max(source.tokens[open]!.lineStart, open - 2),
-    end: open + 1,
-  });
+  const start = Math.max(source.tokens[open]!.lineStart, open - 2);
+  return joinTokens(source, { start, end: open + 1 });
+}
+
+/** The tokens before the bracket at `open` that are on its line and in the same bracket. */
+function leadOf({ tokens }: Source, open: number): Span {
+  const { lineStart, parent } = tokens[open]!;
+  return { start: Math.max(lineStart, parent + 1, open - DEPTH_MAX), end: open };
 }
 
 function findCollections(source: Source): number[] {
@@ -120,40 +139,35 @@ function findCollections(source: Source): number[] {
 /** Returns the function that the bracket at `open` calls, or null if it is no call. */
 function calleeOf({ tokens }: Source, open: number): string | null {
   if (tokens[open]?.text !== '(' || tokens[open].indent !== null) return null;
-  const name = tokens[open - (tokens[open - 1]?.text === '!' ? 2 : 1)]?.text ?? '';
+  const isMacro = tokens[open - 1]?.text === '!';
+  const name = tokens[isMacro ? open - 2 : open - 1]?.text ?? '';
   return /^[\w$)\]>]/.test(name) && !OPERATOR.test(name) ? name : null;
 }
 
 function isCollection(source: Source, open: number): boolean {
   const { text, last } = source.tokens[open]!;
+  if (last <= open) return false;
+  if (text !== '(') return !isBlock(source, open);
+
   const callee = calleeOf(source, open);
-  return (
-    last > open &&
-    (text === '(' ? callee === null || COLLECTS.test(callee) : !isBlock(source, open))
-  );
+  return callee === null || COLLECTS.test(callee);
 }
+
+const BLOCK_KEYWORD = /^(?:func|fn|fun|function|mod|class|throws|if|for|while|switch)$/;
 
 function isBlock(source: Source, open: number): boolean {
   const { tokens, syntax } = source;
-  const { text, lineStart, parent, last } = tokens[open]!;
-  if (text !== '{' || syntax === 'python' || open === 0) return false;
-  const previous = tokens[open - 1]!.text;
-  if (/^(?:\)|->|else|try)$/.test(previous) || (previous === '=>' && syntax === 'javascript')) {
-    return true;
-  }
+  const { text, last } = tokens[open]!;
+  const previous = tokens[open - 1]?.text;
+  if (text !== '{' || syntax === 'python' || previous === undefined) return false;
+
+  const isArrowBody = previous === '=>' && syntax === 'javascript';
+  if (isArrowBody || /^(?:\)|->|else|try)$/.test(previous)) return true;
 
   // A Go loop may range over a table, whose items are in the first of its braces.
   const isTable = tokens[last + 1]?.text === '{';
-  const heading = outerTokens(source, {
-    start: Math.max(lineStart, parent + 1, open - DEPTH_MAX),
-    end: open,
-  });
-  return (
-    !isTable &&
-    heading.some((at) =>
-      /^(?:func|fn|fun|function|mod|class|throws|if|for|while|switch)$/.test(tokens[at]!.text),
-    )
-  );
+  const heading = outerTokens(source, leadOf(source, open));
+  return !isTable && heading.some((at) => BLOCK_KEYWORD.test(tokens[at]!.text));
 }
 
 function passesInput(source: Source, open: number): boolean {
@@ -180,17 +194,18 @@ function isInput(
   depth: number,
 ): boolean {
   const { tokens } = source;
-  const { parent, lineStart } = tokens[open]!;
-  const lead = { start: Math.max(lineStart, parent + 1, open - DEPTH_MAX), end: open };
-  const assignment = outerTokens(source, lead).findLast((at) => /^:?=$/.test(tokens[at]!.text));
+  const { parent } = tokens[open]!;
   if (parent < 0 || isBlock(source, parent)) {
+    const lead = leadOf(source, open);
+    const assignment = outerTokens(source, lead).findLast((at) => /^:?=$/.test(tokens[at]!.text));
     const target = tokens.slice(lead.start, assignment ?? lead.start);
     return target.some(({ text }) => inputs.has(text) && /^\w/.test(text));
   }
   if (depth === DEPTH_MAX || passesInput(source, parent)) return true;
   if (COMPARES.test(calleeOf(source, parent) ?? '')) return false;
 
-  const siblings = tokens[parent]!.last - parent > ROW_TOKENS_MAX ? [] : listItems(source, parent);
+  const mayBeRow = tokens[parent]!.last - parent <= ROW_TOKENS_MAX;
+  const siblings = mayBeRow ? listItems(source, parent) : [];
   const isExpectation = (item: Span): boolean => EXPECTATION.test(keyOf(source, item) ?? '');
   const own = siblings.find(({ end }) => end > open);
   if (own !== undefined && siblings.some(isExpectation)) return !isExpectation(own);
@@ -218,11 +233,10 @@ function countGains(
   depth: number,
 ): number | null {
   const { old, now, isNamed, inputs } = comparison;
-  if (joinTokens(old, bracket(old, from)) === joinTokens(now, bracket(now, to))) return 0;
+  if (bracketText(old, from) === bracketText(now, to)) return 0;
   const isValue = isCollection(old, from) && !isInput(old, from, inputs, 0);
-  if (!isValue || depth === DEPTH_MAX || old.tokens[from]!.text !== now.tokens[to]!.text) {
-    return null;
-  }
+  const isSameBracket = old.tokens[from]!.text === now.tokens[to]!.text;
+  if (!isValue || !isSameBracket || depth === DEPTH_MAX) return null;
 
   const olds = entries(old, from);
   const keys = new Set(olds.map((item) => keyOf(old, item)));
@@ -231,18 +245,22 @@ function countGains(
   const replaces = (key: string): boolean =>
     keys.has(key) || (hasSpread && old.tokens.some((token) => unquote(token) === key));
   const isRow = [...keys].some((key) => EXPECTATION.test(key ?? ''));
+  const mayBeGained = (item: Span): boolean => {
+    const key = keyOf(now, item);
+    const name = key ?? nameOf(now, item);
+    if (name === null || !isNamed(name)) return false;
+    if (key !== null && replaces(key)) return false;
+    return !isRow || EXPECTATION.test(name);
+  };
+
+  // The old items must all appear in their order, and every other item must be a permitted gain.
   let kept = 0;
   let gained = 0;
   for (const item of entries(now, to)) {
-    const inside = kept < olds.length ? countItemGains(comparison, olds[kept]!, item, depth) : null;
-    if (inside === null) {
-      const key = keyOf(now, item);
-      const name = key ?? nameOf(now, item);
-      if (name === null || !isNamed(name) || (key !== null && replaces(key))) return null;
-      if (isRow && !EXPECTATION.test(name)) return null;
-    } else {
-      kept += 1;
-    }
+    const nextOld = olds[kept];
+    const inside = nextOld === undefined ? null : countItemGains(comparison, nextOld, item, depth);
+    if (inside !== null) kept += 1;
+    else if (!mayBeGained(item)) return null;
     gained += inside ?? 1;
   }
   return kept === olds.length ? gained : null;
@@ -258,6 +276,7 @@ function countItemGains(
   const olds = outerTokens(old, from);
   const news = outerTokens(now, to);
   if (olds.length !== news.length) return null;
+
   let gained = 0;
   for (const [index, at] of olds.entries()) {
     const inside = countGains(comparison, at, news[index]!, depth + 1);
@@ -272,7 +291,9 @@ const SPREAD = /^(?:\.\.\.|\*\*?|\.)$/;
 /** Java's `Map.of` takes keys and values in turn. */
 function entries(source: Source, open: number): Span[] {
   const items = listItems(source, open);
-  if (joinTokens(source, { start: Math.max(0, open - 3), end: open }) !== 'Map . of') return items;
+  const callee = joinTokens(source, { start: Math.max(0, open - 3), end: open });
+  if (callee !== 'Map . of') return items;
+
   return items.flatMap(({ start, end }, index) =>
     index % 2 === 0 ? { start, end: items[index + 1]?.end ?? end } : [],
   );
@@ -284,6 +305,7 @@ function keyOf(source: Source, item: Span): string | null {
     (at) => /^(?::|=>?|,|to)$/.test(tokens[at]!.text) && at > item.start,
   );
   if (separator < 1 || separator > 2) return null;
+
   // The key may be written as `:name`, `.name` or `["name"]`.
   const key = tokens
     .slice(item.start, item.start + 2)

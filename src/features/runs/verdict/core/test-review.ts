@@ -49,47 +49,58 @@ export function lostTests(
   const { check } = before;
   const was = testCounts(before);
   if (after === null) {
-    return [
-      { kind: was === null ? 'check-config' : 'removed-test', detail: `${check} is no longer run` },
-    ];
+    const kind = was === null ? 'check-config' : 'removed-test';
+    return [{ kind, detail: `${check} is no longer run` }];
   }
   if (!hasEnded(before) || !hasEnded(after)) return [];
+
   if (was === null) {
     const lostSuccessMessage =
       before.status === 'green' &&
       SUCCESS.test(before.tail) &&
       !SUCCESS.test(after.tail + (previous?.tail ?? ''));
-    return lostSuccessMessage && testCounts(after) === null
-      ? [{ kind: 'removed-test', detail: `${check}: it no longer prints that it passed` }]
-      : [];
+    if (!lostSuccessMessage || testCounts(after) !== null) return [];
+    return [{ kind: 'removed-test', detail: `${check}: it no longer prints that it passed` }];
   }
+
+  const history = { before, after, previous };
+  const hasNames = before.tests !== null && after.tests !== null;
+  return hasNames ? lostByName(history, isClaimed, moves) : lostByCount(history, was, isClaimed);
+}
+
+/** The history of a check that the change keeps. */
+type KeptCheck = CheckHistory & { readonly after: work.CheckVerdict };
+
+function lostByCount(
+  { before: { check }, after, previous }: KeptCheck,
+  was: NonNullable<work.CheckVerdict['counts']>,
+  isClaimed: (test: null) => boolean,
+): work.ReviewReason[] {
+  const is = testCounts(after);
+  const missing = total(was) - total(is);
+  const previousCounts = previous === null ? null : testCounts(previous);
+  const previousPasses =
+    previousCounts !== null && previousCounts.passed >= was.passed && previousCounts.failed === 0;
+  const mayBeRemoved = is !== null && previousPasses && isClaimed(null);
 
   const reasons: work.ReviewReason[] = [];
-  if (before.tests === null || after.tests === null) {
-    const is = testCounts(after);
-    const missing = total(was) - total(is);
-    const previousCounts = previous === null ? null : testCounts(previous);
-    const mayBeRemoved =
-      is !== null &&
-      previousCounts !== null &&
-      previousCounts.passed >= was.passed &&
-      previousCounts.failed === 0 &&
-      isClaimed(null);
-    if (missing > 0 && !mayBeRemoved) {
-      reasons.push({
-        kind: 'removed-test',
-        detail: `${check}: ${is === null ? 'it reports no tests' : `${missing} fewer tests ran`}`,
-      });
-    }
-    if (is !== null && is.skipped > was.skipped) {
-      reasons.push({
-        kind: 'skipped-test',
-        detail: `${check}: ${is.skipped - was.skipped} more tests are skipped`,
-      });
-    }
-    return reasons;
+  if (missing > 0 && !mayBeRemoved) {
+    const loss = is === null ? 'it reports no tests' : `${missing} fewer tests ran`;
+    reasons.push({ kind: 'removed-test', detail: `${check}: ${loss}` });
   }
+  if (is !== null && is.skipped > was.skipped) {
+    const detail = `${check}: ${is.skipped - was.skipped} more tests are skipped`;
+    reasons.push({ kind: 'skipped-test', detail });
+  }
+  return reasons;
+}
 
+function lostByName(
+  { before, after, previous }: KeptCheck,
+  isClaimed: (test: string) => boolean,
+  moves: Moves,
+): work.ReviewReason[] {
+  const { check } = before;
   // The state of each old test when its previous version ran on the new code.
   const rerun = statesIn(before, previous);
   // Where a failure stopped the base too, a random order or parallel workers decide which tests are
@@ -97,13 +108,14 @@ export function lostTests(
   const isCutShort =
     before.status === 'red' && after.status === 'red' && Boolean(before.report?.unreached.length);
   const unreached = new Set(isCutShort ? after.report?.unreached : []);
+
   const oldVersionPasses = (test: string): boolean =>
     rerun.get(test) === 'pass' || (rerun.get(test) === 'skip' && before.tests?.[test] === 'skip');
   const moved = new Map([...moves].filter(([test]) => oldVersionPasses(test)));
-  for (const { before: old, after: now } of pairVerdicts(
-    without(before, moved.keys()),
-    without(after, moved.values()),
-  )) {
+  const pairs = pairVerdicts(without(before, moved.keys()), without(after, moved.values()));
+
+  const reasons: work.ReviewReason[] = [];
+  for (const { before: old, after: now } of pairs) {
     if (old === null) {
       if (now?.state === 'fail' && after.status === 'green') {
         reasons.push({
@@ -181,15 +193,15 @@ export function previousFailures(
 
   // Without test names, compare the counts.
   const was = testCounts(before);
-  const previousCounts = testCounts(previous);
-  const is = after === null ? null : testCounts(after);
   if (was === null || flaky.has(check)) return [];
-  if (is !== null && (previousCounts?.failed ?? 0) > is.failed) {
+
+  const { failed = 0, passed = 0 } = testCounts(previous) ?? {};
+  const is = after === null ? null : testCounts(after);
+  if (is !== null && failed > is.failed) {
     return [`${check}: failing tests pass only in their edited version`];
   }
-  return (previousCounts?.passed ?? 0) < was.passed
-    ? [`${check}: some of its previous tests do not run on the new code`]
-    : [];
+  if (passed >= was.passed) return [];
+  return [`${check}: some of its previous tests do not run on the new code`];
 }
 
 /**
@@ -203,19 +215,20 @@ const NAMES_CHARS_MAX = 200;
  * hash, so that a person's approval of the reason covers exactly this set of tests.
  */
 function oneReason(tests: readonly string[], sentence: (names: string) => string): string[] {
-  if (tests.length <= 1) return tests.map((name) => sentence(`"${name}"`));
   const sorted = tests.toSorted();
-  let names = `"${truncate(sorted[0]!, NAMES_CHARS_MAX, '')}"`;
-  let listed = 1;
-  while (listed < sorted.length && names.length + sorted[listed]!.length <= NAMES_CHARS_MAX) {
-    names += `, "${sorted[listed++]}"`;
+  const [first, ...others] = sorted;
+  if (first === undefined) return [];
+  if (others.length === 0) return [sentence(`"${first}"`)];
+
+  let names = `"${truncate(first, NAMES_CHARS_MAX, '')}"`;
+  let unlisted = others.length;
+  for (const name of others) {
+    if (names.length + name.length > NAMES_CHARS_MAX) break;
+    names += `, "${name}"`;
+    unlisted -= 1;
   }
-  const rest = sorted.length - listed;
-  return [
-    sentence(
-      rest === 0 ? names : `${names} and ${rest} more (${hashOfRecords(sorted).slice(0, 12)})`,
-    ),
-  ];
+  if (unlisted > 0) names += ` and ${unlisted} more (${hashOfRecords(sorted).slice(0, 12)})`;
+  return [sentence(names)];
 }
 
 /**
@@ -246,22 +259,18 @@ export function findProof(
     return { tests: [], unloadable: [], whole: false };
   }
 
-  const passing = pairVerdicts(old, now).flatMap(({ before, after }) =>
-    after?.state === 'pass' && !isUnstable(check, after.name, flaky)
-      ? [{ name: after.name, was: before?.state }]
-      : [],
-  );
   const hadLoadErrors = old.findings.some((finding) => !now.findings.includes(finding));
-  const passingTestsThatWere = (was: work.TestState | undefined): string[] =>
-    passing.flatMap((test) => (test.was === was ? [test.name] : []));
-  return {
-    tests: passingTestsThatWere('fail'),
-    unloadable: hadLoadErrors ? passingTestsThatWere(undefined) : [],
-    whole:
-      now.status === 'green' &&
-      testCounts(now)?.passed !== 0 &&
-      (now.tests === null || (old.tests === null && !hadLoadErrors)),
-  };
+  const tests: string[] = [];
+  const unloadable: string[] = [];
+  for (const { before, after } of pairVerdicts(old, now)) {
+    if (after?.state !== 'pass' || isUnstable(check, after.name, flaky)) continue;
+    if (before?.state === 'fail') tests.push(after.name);
+    else if (before === null && hadLoadErrors) unloadable.push(after.name);
+  }
+
+  const passesNow = now.status === 'green' && testCounts(now)?.passed !== 0;
+  const lacksNames = now.tests === null || (old.tests === null && !hadLoadErrors);
+  return { tests, unloadable, whole: passesNow && lacksNames };
 }
 
 const COVERAGE =
@@ -279,12 +288,8 @@ export function missesCoverageOnly(verdict: work.CheckVerdict): boolean {
 
 function without(verdict: work.CheckVerdict, tests: Iterable<string>): work.CheckVerdict {
   const omitted = new Set(tests);
-  return {
-    ...verdict,
-    tests: Object.fromEntries(
-      Object.entries(verdict.tests ?? {}).filter(([test]) => !omitted.has(test)),
-    ),
-  };
+  const kept = Object.entries(verdict.tests ?? {}).filter(([test]) => !omitted.has(test));
+  return { ...verdict, tests: Object.fromEntries(kept) };
 }
 
 /** Maps the name of each test in `before` to the state of its counterpart in `other`. */
@@ -292,13 +297,11 @@ function statesIn(
   before: work.CheckVerdict,
   other: work.CheckVerdict | null,
 ): Map<string, work.TestState> {
-  return new Map(
-    pairTests(before.tests, other?.tests ?? null).flatMap((pair) =>
-      pair.before === null || pair.after === null
-        ? []
-        : [[pair.before.name, pair.after.state] as const],
-    ),
-  );
+  const states = new Map<string, work.TestState>();
+  for (const pair of pairTests(before.tests, other?.tests ?? null)) {
+    if (pair.before !== null && pair.after !== null) states.set(pair.before.name, pair.after.state);
+  }
+  return states;
 }
 
 /** Whether the check ran to a result, as opposed to timing out or being unavailable. */

@@ -20,10 +20,23 @@ const ADD_COMMANDS: readonly (readonly [lockFile: string, command: string])[] = 
   ['package-lock.json', 'npm install -D'],
 ];
 
+/** One line of the log that `RUNNER_HOOKS` writes. */
+interface RunnerEvent {
+  readonly pid: string;
+  readonly runner: string | undefined;
+  readonly state: string;
+  /**
+   * In the state `missing`, Vitest's version. In `changed`, the indexes of the changed files that
+   * are outside Jest's `rootDir`.
+   */
+  readonly detail: string;
+  readonly cwd: string;
+}
+
 export class NodeRunners {
   readonly #input: CollectorInput;
   readonly #log: string;
-  #events: string[][] = [];
+  #events: RunnerEvent[] = [];
 
   constructor(input: CollectorInput) {
     this.#input = input;
@@ -33,30 +46,30 @@ export class NodeRunners {
   get preload(): string {
     const { root, directory, files, mayEnableVitestCoverage } = this.#input;
     const paths = files.map(({ path }) => join(root, path));
-    return `const SETTINGS = ${JSON.stringify({ log: this.#log, directory, paths, mayEnableVitestCoverage })};${RUNNER_HOOKS}`;
+    const settings = { log: this.#log, directory, paths, mayEnableVitestCoverage };
+    return `const SETTINGS = ${JSON.stringify(settings)};${RUNNER_HOOKS}`;
   }
 
   /** Call this after the check has ended. */
   async read(): Promise<void> {
     const lines = (await readRegularFile(this.#log))?.split('\n') ?? [];
-    this.#events = lines.filter((line) => line !== '').map((line) => line.split('\t'));
+    this.#events = lines.filter((line) => line !== '').map(parseEvent);
   }
 
   /** The processes that were runners, and therefore wrote no V8 report. */
   get pids(): string[] {
-    return this.#events.map(([pid = '']) => pid);
+    return this.#events.map(({ pid }) => pid);
   }
 
   /**
    * Why the runners recorded nothing at all, with the remedy. Null if each was asked for a report.
    */
   get obstacle(): string | null {
-    const [, runner, state, version = '', cwd = ''] =
-      this.#events.find(([, , each]) => each === 'off' || each === 'missing') ?? [];
-    if (state === undefined) return null;
-    if (state === 'off') {
-      return `${runner === 'jest' ? 'Jest' : 'Vitest'}'s command switches coverage off`;
-    }
+    const event = this.#events.find(({ state }) => state === 'off' || state === 'missing');
+    if (event === undefined) return null;
+    const { runner, state, detail: version, cwd } = event;
+    if (state === 'off') return `${runnerName(runner)}'s command switches coverage off`;
+
     const release = /^\d[\w.-]{0,30}$/.test(version) ? `@${version}` : '';
     return `Vitest has no coverage package; add it with: ${this.#addCommand(cwd)} @vitest/coverage-v8${release}`;
   }
@@ -64,34 +77,42 @@ export class NodeRunners {
   /** Whether Jest reports this file only if it was loaded, as it does outside its `rootDir`. */
   reportsOnlyIfLoaded(path: string): boolean {
     const index = String(this.#input.files.findIndex((file) => file.path === path));
-    return (
-      this.#events.length > 0 &&
-      this.#events.every(
-        ([, , state, outside = '']) => state === 'changed' && outside.split(',').includes(index),
-      )
-    );
+    const isOutside = ({ state, detail }: RunnerEvent): boolean =>
+      state === 'changed' && detail.split(',').includes(index);
+    return this.#events.length > 0 && this.#events.every(isOutside);
   }
 
   /** Why a file that is in no report was not measured, or null if no runner was started. */
   get omission(): string | null {
-    const [, runner] = this.#events[0] ?? [];
-    return runner === undefined
-      ? null
-      : `the coverage report of ${runner === 'jest' ? 'Jest' : 'Vitest'} leaves it out`;
+    const runner = this.#events[0]?.runner;
+    if (runner === undefined) return null;
+    return `the coverage report of ${runnerName(runner)} leaves it out`;
   }
 
   #addCommand(cwd: string): string {
     const { root } = this.#input;
-    const start =
-      cwd.startsWith(`${root}/`) && /^[\w@./-]+$/.test(cwd.slice(root.length)) ? cwd : root;
+    const isPlainSubdirectory =
+      cwd.startsWith(`${root}/`) && /^[\w@./-]+$/.test(cwd.slice(root.length));
+    const start = isPlainSubdirectory ? cwd : root;
     const prefix = start === root ? '' : `cd ${start.slice(root.length + 1)} && `;
+
     for (let at = start; at.startsWith(root); at = dirname(at)) {
       const [, command] = ADD_COMMANDS.find(([lockFile]) => existsSync(join(at, lockFile))) ?? [];
+      if (command === undefined) continue;
       const isWorkspaceRoot = existsSync(join(start, 'pnpm-workspace.yaml'));
-      if (command !== undefined) return `${prefix}${command}${isWorkspaceRoot ? ' -w' : ''}`;
+      return isWorkspaceRoot ? `${prefix}${command} -w` : `${prefix}${command}`;
     }
     return `${prefix}npm install -D`;
   }
+}
+
+function parseEvent(line: string): RunnerEvent {
+  const [pid = '', runner, state = '', detail = '', cwd = ''] = line.split('\t');
+  return { pid, runner, state, detail, cwd };
+}
+
+function runnerName(runner: RunnerEvent['runner']): string {
+  return runner === 'jest' ? 'Jest' : 'Vitest';
 }
 
 /**

@@ -40,7 +40,7 @@ export async function tryUpgrade(
   job: DatabaseJob | undefined,
 ): Promise<Upgrade> {
   const name = step.onEmpty.verdict.check;
-  const position = job?.steps.findIndex((each) => each.name === name) ?? -1;
+  const position = job?.steps.findIndex((spec) => spec.name === name) ?? -1;
   if (hasSameSchema(step.onEmpty)) return untested('the step drops the tables that it creates');
   if (job === undefined || position < 0) return untested('the base does not have this step');
   if (canonicalJson(job.job.services) !== canonicalJson(step.job.job.services)) {
@@ -48,13 +48,15 @@ export async function tryUpgrade(
   }
 
   const firstTests = job.steps.findIndex(({ kind }, at) => at > position && kind === 'tests');
+  const stepCounts = firstTests < 0 ? [job.steps.length] : [firstTests, job.steps.length];
   const results: Upgrade[] = [];
-  for (const count of [...(firstTests < 0 ? [] : [firstTests]), job.steps.length]) {
+  for (const count of stepCounts) {
     const base = { tree, job: await firstSteps(runs, job, count, name) };
     const result = await upgradeFrom(runs, step, base).catch(asUntested);
     if (result.status === 'failed') return result;
     results.push(result);
   }
+
   // A pass on one copy does not make up for a trial that broke off.
   const brokenOff = results.find(
     (result) => result.status === 'untested' && result.mayRecover === true,
@@ -69,8 +71,10 @@ async function upgradeFrom(
 ): Promise<Upgrade> {
   const name = onEmpty.verdict.check;
   const key = await trialKey(runs, base.tree, [base.job]);
-  const stepOf = ({ steps }: Observation): ObservedStep =>
-    steps.find(({ verdict }) => verdict.check === name)!;
+  const isApplyingStep = ({ verdict }: ObservedStep): boolean => verdict.check === name;
+  const stepOf = ({ steps }: Observation): ObservedStep => steps.find(isApplyingStep)!;
+
+  // What the base's job leaves, with a copy of its database.
   const left = await cached(
     runs,
     [key, 'copy'],
@@ -90,7 +94,7 @@ async function upgradeFrom(
   const [dropped] = droppedObjects(schemas);
   if (dropped !== undefined) return untested(`the base's job drops ${dropped}`);
 
-  const run = async (): Promise<Upgrade> => {
+  const upgradeCopy = async (): Promise<Upgrade> => {
     const { steps } = await observe(runs, runs.accepted.payload.tree, { ...job, from: left.copy });
     const { verdict, after } = steps.at(-1)!;
     if (isWorse(runs, onEmpty.verdict, verdict)) {
@@ -103,14 +107,16 @@ async function upgradeFrom(
     const problems = schemaDifferences({ ...schemas, upgraded: after.schema });
     return problems.length === 0 ? { status: 'passed' } : { status: 'failed', problems, verdict };
   };
-  const result = await run();
+  const result = await upgradeCopy();
   if (result.status !== 'failed') return result;
 
-  const succeeds = ({ verdict }: ObservedStep): boolean =>
-    verdict.check === name && !isWorse(runs, onBase.verdict, verdict);
+  // The change is not to blame if the base's own step fails on that database too.
+  const succeeds = (step: ObservedStep): boolean =>
+    isApplyingStep(step) && !isWorse(runs, onBase.verdict, step.verdict);
   const repeatBase = async (): Promise<ObservedStep> => {
-    const isLast = ({ verdict }: ObservedStep): boolean => verdict.check === name;
-    return (await observe(runs, base.tree, { ...base.job, from: left.copy, isLast })).steps.at(-1)!;
+    const onCopy = { ...base.job, from: left.copy, isLast: isApplyingStep };
+    const { steps } = await observe(runs, base.tree, onCopy);
+    return steps.at(-1)!;
   };
   const repeated = await cached(runs, [key, 'repeated', name], repeatBase, succeeds);
   if (!succeeds(repeated)) {
@@ -119,14 +125,17 @@ async function upgradeFrom(
 
   // Without a migration, the step must leave the schema alone. A test that names its tables at
   // random does not.
-  const isStable =
-    schemaDifferences({ ...schemas, fresh: schemas.base, upgraded: repeated.after.schema })
-      .length === 0;
-  if (!isStable && !isWorse(runs, onEmpty.verdict, result.verdict)) {
+  const drift = schemaDifferences({
+    ...schemas,
+    fresh: schemas.base,
+    upgraded: repeated.after.schema,
+  });
+  if (drift.length > 0 && !isWorse(runs, onEmpty.verdict, result.verdict)) {
     return untested('the step leaves another schema each time');
   }
+
   const mayBeFlaky = testCounts(onEmpty.verdict) !== null && result.verdict.status === 'red';
-  return mayBeFlaky ? run() : result;
+  return mayBeFlaky ? upgradeCopy() : result;
 }
 
 export function asUntested(error: unknown): Upgrade & { readonly status: 'untested' } {
@@ -141,8 +150,8 @@ async function describeFailure(
   { io }: TrialRuns,
   { status, output, cause }: Verdict,
 ): Promise<string> {
-  const lines =
-    status === 'red' && output !== null ? String(await io.blobs.get(output)).split('\n') : [];
+  if (status !== 'red' || output === null) return cause;
+  const lines = String(await io.blobs.get(output)).split('\n');
   return lines.find((line) => ERROR_MESSAGE.test(line))?.trim() ?? cause;
 }
 

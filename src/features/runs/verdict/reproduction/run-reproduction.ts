@@ -56,7 +56,7 @@ export interface ReproductionSite {
   readonly probe?: CoverageProbe | undefined;
 }
 
-/** Reads the verdicts for a site's `baseline`.  */
+/** Reads the verdicts for a site's `baseline`. */
 export async function readBaseline(
   io: ActivityIo,
   blob: work.CheckResult['blob'],
@@ -99,6 +99,7 @@ export async function validateReproduction(
   if (JSON.stringify(failures) !== JSON.stringify(repeated)) {
     return refuse('its tests fail differently each time', second);
   }
+
   const failed = first.filter(({ check }) => failures.some((failure) => failure.check === check));
   if (expect !== null && !(await readOutput(site.io, failed)).includes(expect)) {
     return refuse(`its failures do not show the expected text "${expect}"`, failed);
@@ -130,27 +131,23 @@ export async function tryReproduction(
   parentTree: string,
 ): Promise<Tried> {
   const { author, paths, correction } = given;
-  // The reproduction was written for an earlier commit. Another change may have fixed its cause
-  // since.
-  const validated: Validated =
-    given.failsAt?.tree === parentTree
-      ? { ok: true, reproduction: given }
-      : await validateReproduction(
-          { ...site, probe: undefined, target: { ...site.target, tree: parentTree } },
-          given,
-          null,
-        );
   const missing = (why: string): Tried => ({
     result: missingReproduction(author, truncate(why, REASON_CHARS_MAX, '')),
     files: [],
     verdicts: [],
   });
-  if (!validated.ok) return missing(validated.why.split('\n')[0]!);
 
-  const before = toRun(
-    site,
-    await readVerdicts(site.io.blobs, validated.reproduction.failsAt!.verdicts),
-  );
+  // The reproduction was written for an earlier commit. Another change may have fixed its cause
+  // since.
+  let { failsAt } = given;
+  if (failsAt?.tree !== parentTree) {
+    const onParent = { ...site, probe: undefined, target: { ...site.target, tree: parentTree } };
+    const validated = await validateReproduction(onParent, given, null);
+    if (!validated.ok) return missing(validated.why.split('\n')[0]!);
+    failsAt = validated.reproduction.failsAt!;
+  }
+
+  const before = toRun(site, await readVerdicts(site.io.blobs, failsAt.verdicts));
   const files = await readReproductionFiles(site.io.blobs, given);
   const isFailing = (verdicts: readonly Verdict[]): boolean =>
     remainingFailures(before, verdicts).length > 0;
@@ -162,19 +159,7 @@ export async function tryReproduction(
   }
 
   const failing = failures.map(displayName);
-  // If the tests did not load without the change, only the run with the change can name them.
-  const tests = failuresWithoutChange(before).flatMap((failure) => {
-    const now = verdicts.find(({ check }) => check === failure.check);
-    const known = new Set(site.baseline.flatMap((verdict) => Object.keys(verdict.tests ?? {})));
-    const added =
-      failure.test === null && now !== undefined
-        ? testsInState(now, 'pass').filter((test) => !known.has(test))
-        : [];
-    return added.length > 0
-      ? added.map((test) => displayName({ ...failure, test }))
-      : [displayName(failure)];
-  });
-
+  const tests = reproducingTests(before, verdicts);
   const result: work.ReproductionResult = {
     status: failing.length === 0 ? 'passes' : 'fails',
     author,
@@ -185,9 +170,30 @@ export async function tryReproduction(
     failing: failing.slice(0, NAMES_MAX),
     detail: failing.length === 0 ? '' : await describeFailure(site.io, verdicts, files),
     requirements: requirementResults(given.requirements, testOutcomes(before, verdicts, failures)),
-    ...(correction === undefined ? {} : { correction }),
+    ...(correction && { correction }),
   };
   return { result, files, verdicts, before: before.verdicts };
+}
+
+/**
+ * Names the tests that fail without the change. If they did not load there, only the `verdicts`
+ * with the change can name them.
+ */
+function reproducingTests(before: ReproductionRun, verdicts: readonly Verdict[]): string[] {
+  const known = existingTests(before);
+  return failuresWithoutChange(before).flatMap((failure) => {
+    const now = verdicts.find(({ check }) => check === failure.check);
+    if (failure.test !== null || now === undefined) return displayName(failure);
+
+    const added = testsInState(now, 'pass').filter((test) => !known.has(test));
+    if (added.length === 0) return displayName(failure);
+    return added.map((test) => displayName({ ...failure, test }));
+  });
+}
+
+/** The tests that the repository has without the reproduction. */
+function existingTests({ baseline }: ReproductionRun): Set<string> {
+  return new Set(baseline.flatMap((verdict) => Object.keys(verdict.tests ?? {})));
 }
 
 /** `verdicts` are those with the change, and `failures` what still fails there. */
@@ -196,11 +202,10 @@ function testOutcomes(
   verdicts: readonly Verdict[],
   failures: readonly Failure[],
 ): TestOutcomes {
-  const known = new Set(before.baseline.flatMap((verdict) => Object.keys(verdict.tests ?? {})));
-  const passedBefore = new Set(
-    before.verdicts.flatMap((verdict) => testsInState(verdict as Verdict, 'pass')),
-  );
+  const known = existingTests(before);
+  const passedBefore = new Set(before.verdicts.flatMap((verdict) => testsInState(verdict, 'pass')));
   const failedBefore = new Set(failuresWithoutChange(before).map(({ test }) => test));
+
   // A test of the repository may have the same name as one of the reproduction.
   const passed = verdicts.flatMap((verdict) => testsInState(verdict, 'pass'));
   const passing = passed.filter((test) => failedBefore.has(test) || !known.has(test));
@@ -227,23 +232,22 @@ export function runInPrivateCheckout(
   times: number,
   again: (verdicts: readonly Verdict[]) => boolean = () => true,
 ): Promise<VerdictWithSpec[][]> {
-  const shared = baseline.map(({ spec }) => spec);
-  const own: work.CheckSpec | null =
-    command === null
-      ? null
-      : {
-          name: OWN_CHECK,
-          command,
-          directory: '',
-          kind: 'tests',
-          timeout: COMMAND_TIMEOUT_MS,
-          source: OWN_CHECK,
-          ...checks.jobField,
-        };
-  // A build step of the repository may have to run before the reproduction's own command.
-  const specs = own === null ? shared : [...shared.filter(({ kind }) => kind === 'build'), own];
-  const wants = (spec: work.CheckSpec): boolean =>
-    own === null ? spec.kind === 'tests' : spec === own;
+  let specs = baseline.map(({ spec }) => spec);
+  let wants = (spec: work.CheckSpec): boolean => spec.kind === 'tests';
+  if (command !== null) {
+    const own: work.CheckSpec = {
+      name: OWN_CHECK,
+      command,
+      directory: '',
+      kind: 'tests',
+      timeout: COMMAND_TIMEOUT_MS,
+      source: OWN_CHECK,
+      ...checks.jobField,
+    };
+    // A build step of the repository may have to run before the reproduction's own command.
+    specs = [...specs.filter(({ kind }) => kind === 'build'), own];
+    wants = (spec) => spec === own;
+  }
 
   return checks.withEditableCheckout(
     target,
@@ -259,9 +263,12 @@ export function runInPrivateCheckout(
         }
       }
 
-      const runs: VerdictWithSpec[][] = [];
-      do runs.push(await checkout.run(specs, wants, runs.length === 0 ? probe : undefined));
-      while (runs.length < times && again(runs.at(-1)!));
+      let latest = await checkout.run(specs, wants, probe);
+      const runs = [latest];
+      while (runs.length < times && again(latest)) {
+        latest = await checkout.run(specs, wants);
+        runs.push(latest);
+      }
       return runs;
     },
   );
@@ -289,7 +296,8 @@ export function outputTail(
   charsMax: number = DETAIL_CHARS_MAX,
 ): string {
   const text = verdicts
-    .flatMap(({ status, tail, cause }) => (status === 'green' ? [] : [tail.trim() || cause]))
+    .filter(({ status }) => status !== 'green')
+    .map(({ tail, cause }) => tail.trim() || cause)
     .join('\n');
   return text.slice(-charsMax).replace(/^[\uDC00-\uDFFF]/, '');
 }

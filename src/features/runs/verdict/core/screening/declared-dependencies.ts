@@ -92,18 +92,12 @@ export function declaresDependencies(path: string): boolean {
  * counts as moved, not new. Never throws.
  */
 export function newDependencies(files: ReadonlyMap<string, Versions>): string[] {
-  const manifests = [...files].flatMap(([path, { before, after }]) => {
+  const manifests = [...files].flatMap(([path, versions]) => {
     const format = manifestFormat(path);
-    return format === undefined
-      ? []
-      : [
-          {
-            path,
-            format,
-            before: declaredPackages(format, before),
-            after: declaredPackages(format, after),
-          },
-        ];
+    if (format === undefined) return [];
+    const before = declaredPackages(format, versions.before);
+    const after = declaredPackages(format, versions.after);
+    return { path, format, before, after };
   });
 
   const known = new Set(
@@ -116,12 +110,11 @@ export function newDependencies(files: ReadonlyMap<string, Versions>): string[] 
     if (before === null && after.length > 0) {
       return [`${path} could not be read before, so its new dependencies are unknown`];
     }
+
     const added = [...new Set(after)].filter((name) => !known.has(`${ecosystem} ${name}`));
-    return added.length === 0
-      ? []
-      : [
-          `${path} adds ${added.length > 1 ? `${added.length} ${ecosystem} packages: ` : ''}${added.join(', ')}`,
-        ];
+    if (added.length === 0) return [];
+    const count = added.length > 1 ? `${added.length} ${ecosystem} packages: ` : '';
+    return [`${path} adds ${count}${added.join(', ')}`];
   });
 }
 
@@ -132,9 +125,10 @@ function manifestFormat(path: string): Format | undefined {
 
 /** Returns null if the file could not be read (`text` is null) or parsed. */
 function declaredPackages({ read }: Format, text: string | null): readonly string[] | null {
+  if (text === null) return null;
+  if (text.trim() === '') return [];
   try {
-    if (text === null) return null;
-    return text.trim() === '' ? [] : read(text.replace(/^\uFEFF/, '').replaceAll(/\r\n?/g, '\n'));
+    return read(text.replace(/^\uFEFF/, '').replaceAll(/\r\n?/g, '\n'));
   } catch {
     return null;
   }
@@ -208,9 +202,8 @@ function pipfile(text: string): string[] {
 function pythonTables(...sections: readonly unknown[]): string[] {
   return entries(...sections).flatMap(([name, spec]) => {
     const { path, workspace, git, url } = asTable(spec);
-    return name === 'python' || path !== undefined || workspace === true
-      ? []
-      : withSource(pythonName(name), git ?? url);
+    const isLocal = path !== undefined || workspace === true;
+    return isLocal || name === 'python' ? [] : withSource(pythonName(name), git ?? url);
   });
 }
 
@@ -221,7 +214,7 @@ function setupPy(text: string): string[] {
     /(?:require|REQUIRE)\w{0,20}["']?\s{0,20}[=:]\s{0,20}(\{[^{}]{0,20000}\}|\[(?:[^[\]]|\[[^[\]]{0,100}\]){0,20000}\])/g,
   );
   const items = lists.flatMap((list) => [...list.matchAll(/(["'])(.*?)\1(\s{0,20}:)?/g)]);
-  return items.flatMap(([, , item, isKey]) => (isKey === undefined ? requirement(item!) : []));
+  return items.flatMap(([, , item = '', colon]) => (colon === undefined ? requirement(item) : []));
 }
 
 function setupCfg(text: string): string[] {
@@ -275,24 +268,26 @@ function cargoToml(text: string): string[] {
     scope['dev-dependencies'],
     scope['build-dependencies'],
   ]);
-  return entries(...sections, ...Object.values(asTable(manifest.patch))).flatMap(([name, spec]) => {
+  const patches = Object.values(asTable(manifest.patch));
+
+  return entries(...sections, ...patches).flatMap(([name, spec]) => {
     const { path, workspace, git, package: renamed } = asTable(spec);
-    return path !== undefined || workspace === true
-      ? []
-      : withSource(typeof renamed === 'string' ? renamed : name, git);
+    if (path !== undefined || workspace === true) return [];
+    return withSource(typeof renamed === 'string' ? renamed : name, git);
   });
 }
 
 function pomXml(text: string): string[] {
   const code = withoutXmlComments(text).replaceAll(/<exclusions>[^]{0,20000}?<\/exclusions>/g, '');
-  return matches(
+  const declarations = matches(
     code,
     /<(?:dependency|plugin)>([^]{0,2000}?)(?=<\/dependency>|<\/plugin>|<configuration>|<dependencies>|<executions>)/g,
-  ).map((entry) =>
-    [/<groupId>([^<]*)/, /<artifactId>([^<]*)/]
-      .flatMap((field) => field.exec(entry)?.[1]!.trim() ?? [])
-      .join(':'),
   );
+  return declarations.map((declaration) => {
+    const group = /<groupId>([^<]*)/.exec(declaration)?.[1];
+    const artifact = /<artifactId>([^<]*)/.exec(declaration)?.[1];
+    return [group, artifact].flatMap((part) => part?.trim() ?? []).join(':');
+  });
 }
 
 function gradle(text: string): string[] {
@@ -312,26 +307,30 @@ function gradle(text: string): string[] {
 function versionCatalog(text: string): string[] {
   return entries(parseToml(text).libraries).map(([, spec]) => {
     const { module, group, name } = asTable(spec);
-    return strings([typeof spec === 'string' ? spec : module, group, name])
-      .join(':')
-      .split(':', 2)
-      .join(':');
+    const coordinates = strings([typeof spec === 'string' ? spec : module, group, name]).join(':');
+    return coordinates.split(':', 2).join(':');
   });
 }
 
 const withSource = (name: string, source: unknown): string =>
   typeof source === 'string' ? `${name} from ${withoutRevision(source)}` : name;
+
 /** Strips the revision and any credentials from a URL. */
 const withoutRevision = (url: string): string =>
   url.replace(/\/\/[^/@]*@/, '//').replace(/#.*|(?<=\/[^@]{1,500})@[^@]*$/, '');
+
 const withoutXmlComments = (text: string): string => text.replaceAll(/<!--[^]*?(?:-->|$)/g, '');
+
 /** Returns the first capture group of every match. */
 const matches = (text: string, pattern: RegExp): string[] =>
   [...text.matchAll(pattern)].map((match) => match[1]!);
+
 const yamlSection = (text: string, key: string): string =>
   matches(text, new RegExp(`^${key}:.*((?:\\n(?![a-z]).*)*)`, 'gm')).join('');
+
 const asTable = (value: unknown): Table =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Table) : {};
+
 const entries = (...sections: readonly unknown[]): [string, unknown][] =>
   sections.flatMap((section) => Object.entries(asTable(section)));
 

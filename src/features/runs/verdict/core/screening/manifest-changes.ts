@@ -37,7 +37,8 @@ export function manifestChanges(
   { before, after }: Versions,
   use: CheckUse | null,
 ): ManifestChanges {
-  const [old, next] = [before, after].map((text) => relevantEntries(path, text, use));
+  const old = relevantEntries(path, before, use);
+  const next = relevantEntries(path, after, use);
   if (!old || !next) return { dependencies: ['cannot be parsed'], checks: ['cannot be parsed'] };
   return {
     dependencies: differences(old.dependencies, next.dependencies),
@@ -66,27 +67,27 @@ function lockedPackages(path: string, text: string): unknown {
   const name = baseName(path).toLowerCase();
   if (/^(package-lock|npm-shrinkwrap)\.json$/.test(name)) {
     const lock = asTable(JSON.parse(text));
-    const packages = mapValues(lock.packages, (entry, at) =>
-      at.includes('node_modules/') ? entry : without(entry, 'version'),
+    const packages = mapValues(lock.packages, (entry, location) =>
+      location.includes('node_modules/') ? entry : without(entry, 'version'),
     );
     return { ...without(lock, 'version'), packages };
   }
   if (name !== 'cargo.lock' && name !== 'uv.lock') return text;
+
   const lock = parseToml(text);
   const isOwn = ({ source }: Table): boolean =>
     source === undefined || 'editable' in asTable(source) || 'virtual' in asTable(source);
-  return {
-    ...lock,
-    package: [lock.package]
-      .flat()
-      .map((entry) => (isOwn(asTable(entry)) ? without(entry, 'version') : entry)),
-  };
+  const packages = [lock.package]
+    .flat()
+    .map((entry) => (isOwn(asTable(entry)) ? without(entry, 'version') : entry));
+  return { ...lock, package: packages };
 }
 
 /** Returns null if the manifest cannot be read or parsed. */
 function relevantEntries(path: string, text: string | null, use: CheckUse | null): Entries | null {
   if (text === null) return null;
   if (text === '') return { dependencies: {}, checks: {} };
+
   const content = text.replace(/^\uFEFF/, '');
   try {
     switch (baseName(path).toLowerCase()) {
@@ -152,9 +153,10 @@ function packageJson(manifest: Table, path: string, use: CheckUse | null): Entri
   const sections = Object.keys(manifest).filter((name) => {
     const tool = NPM_SECTIONS.get(name);
     if (tool !== undefined) return tool === null || runsTool(words, tool);
-    return name === 'prettier'
-      ? runsTool(words, name)
-      : typeof manifest[name] === 'object' && !NPM_FIELDS.test(name) && words?.has(name) === true;
+    if (name === 'prettier') return runsTool(words, name);
+    return (
+      typeof manifest[name] === 'object' && !NPM_FIELDS.test(name) && words?.has(name) === true
+    );
   });
 
   return {
@@ -171,7 +173,7 @@ function packageJson(manifest: Table, path: string, use: CheckUse | null): Entri
  * the checks run.
  */
 function configuresCheck(section: string, use: CheckUse | null): boolean {
-  const name = /^(?:tool:)?([a-z\d]*)/.exec(section.toLowerCase())![1]!;
+  const [, name = ''] = /^(?:tool:)?([a-z\d]*)/.exec(section.toLowerCase()) ?? [];
   // These sections configure packaging, not checks.
   if (/^(metadata|options|setuptools|flit|poetry|uv|bdist|egg|bumpversion)$/.test(name)) {
     return false;
@@ -207,12 +209,11 @@ function cargoToml(manifest: Table, use: CheckUse | null): Entries {
   const external = (section: unknown): Table =>
     mapValues(section, (spec) => ('path' in asTable(spec) ? without(spec, 'version') : spec));
   const lints = runsTool(use?.words ?? null, 'rust-lints') ? ['lints'] : [];
+  const sections = pick(manifest, 'dependencies', 'dev-dependencies', 'build-dependencies');
+
   return {
     dependencies: {
-      ...mapValues(
-        pick(manifest, 'dependencies', 'dev-dependencies', 'build-dependencies'),
-        external,
-      ),
+      ...mapValues(sections, external),
       ...pick(manifest, 'target', 'patch', 'replace'),
       'workspace.dependencies': external(workspace.dependencies),
     },
@@ -231,17 +232,14 @@ function setupCfg(text: string, use: CheckUse | null): Entries {
   const sections: Record<string, string> = Object.fromEntries(
     text.split(/^\[/m).map((part) => [part.slice(0, Math.max(0, part.indexOf(']'))), part.trim()]),
   );
+  const requirements = sections.options
+    ?.match(/^\w+_requires?\s*=.*(\r?\n[ \t].*)*/gm)
+    ?.filter((entry) => !entry.startsWith('python_'));
+  const tools = Object.keys(sections).filter((name) => name !== '' && configuresCheck(name, use));
+
   return {
-    dependencies: {
-      ...pick(sections, 'options.extras_require'),
-      options: sections.options
-        ?.match(/^\w+_requires?\s*=.*(\r?\n[ \t].*)*/gm)
-        ?.filter((entry) => !entry.startsWith('python_')),
-    },
-    checks: pick(
-      sections,
-      ...Object.keys(sections).filter((name) => name !== '' && configuresCheck(name, use)),
-    ),
+    dependencies: { ...pick(sections, 'options.extras_require'), options: requirements },
+    checks: pick(sections, ...tools),
   };
 }
 
@@ -259,45 +257,45 @@ function setupPy(text: string, isRun: boolean): Entries {
 
 /** Returns the names of the entries that differ, down to the second level. */
 function differences(before: Table, after: Table, prefix = ''): string[] {
-  return [...new Set([...Object.keys(before), ...Object.keys(after)])]
-    .toSorted()
-    .flatMap((name) => {
-      const [old, next] = [before, after].map((each) =>
-        Object.hasOwn(each, name) ? each[name] : undefined,
-      );
-      if (stableJson(old) === stableJson(next)) return [];
-      const areTables = [old, next].every((value) => value === undefined || isTable(value));
-      return prefix === '' && areTables
-        ? differences(asTable(old), asTable(next), `${name}.`)
-        : [prefix + name];
-    });
+  const names = new Set([...Object.keys(before), ...Object.keys(after)]);
+  return [...names].toSorted().flatMap((name) => {
+    const old = Object.hasOwn(before, name) ? before[name] : undefined;
+    const next = Object.hasOwn(after, name) ? after[name] : undefined;
+    if (stableJson(old) === stableJson(next)) return [];
+
+    const areTables = [old, next].every((value) => value === undefined || isTable(value));
+    if (prefix === '' && areTables) return differences(asTable(old), asTable(next), `${name}.`);
+    return [prefix + name];
+  });
 }
 
 /** Serializes a value as JSON with sorted keys. */
 function stableJson(value: unknown): string | undefined {
-  return JSON.stringify(value, (_, each: unknown) =>
-    isTable(each)
-      ? Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1)))
-      : each,
-  );
+  return JSON.stringify(value, (_, part: unknown) => {
+    if (!isTable(part)) return part;
+    return Object.fromEntries(Object.entries(part).toSorted(([a], [b]) => (a < b ? -1 : 1)));
+  });
 }
 
 const isTable = (value: unknown): value is Table =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
+
 const asTable = (value: unknown): Table => (isTable(value) ? value : {});
+
 const pick = (value: unknown, ...names: readonly string[]): Table =>
   Object.fromEntries(Object.entries(asTable(value)).filter(([name]) => names.includes(name)));
+
 const without = (value: unknown, name: string): Table =>
   Object.fromEntries(Object.entries(asTable(value)).filter(([other]) => other !== name));
-const mapValues = (value: unknown, map: (each: unknown, name: string) => unknown): Table =>
-  Object.fromEntries(Object.entries(asTable(value)).map(([name, each]) => [name, map(each, name)]));
+
+const mapValues = (value: unknown, map: (item: unknown, name: string) => unknown): Table =>
+  Object.fromEntries(Object.entries(asTable(value)).map(([name, item]) => [name, map(item, name)]));
+
 /**
  * Turns text into a table whose keys are its non-blank lines, so that two versions can be compared
  * like parsed manifests.
  */
-const lines = (text: string): Table =>
-  Object.fromEntries(
-    text
-      .split('\n')
-      .flatMap((line) => (line.trim() === '' ? [] : [[line.trim().replaceAll(/\s+/g, ' '), true]])),
-  );
+function lines(text: string): Table {
+  const normalized = text.split('\n').map((line) => line.trim().replaceAll(/\s+/g, ' '));
+  return Object.fromEntries(normalized.filter((line) => line !== '').map((line) => [line, true]));
+}

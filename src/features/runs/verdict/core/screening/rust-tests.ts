@@ -11,18 +11,20 @@
 export function withRustTests(code: string, other: string): string {
   const ours = parseOutline(code);
   const theirs = parseOutline(other);
-  const same = testsFingerprint(ours) === testsFingerprint(theirs);
-  const examples = new Set(findDocExamples(code).map(({ text }) => text));
+  const hasSameItems = testsFingerprint(ours) === testsFingerprint(theirs);
+  const replaced = hasSameItems ? code : replaceTestItems(code, ours, theirs);
+
   // Append the documentation examples that only `other` has. An example compiles as its own crate,
   // so it can document a dummy struct instead of its original item. The struct's name ends with
   // that item's name, so that a filter on test names still selects the example.
+  const examples = new Set(findDocExamples(code).map(({ text }) => text));
   const moved = findDocExamples(other)
     .filter(({ text }) => !examples.has(text))
-    .map(
-      ({ text, item }, at) =>
-        `\n${text.replaceAll(/^/gm, '/// ')}\n#[cfg(doctest)]\npub struct OtherVersionOfExample${at + 1}${item ?? ''};\n`,
-    );
-  return (same ? code : replaceTestItems(code, ours, theirs)) + moved.join('');
+    .map(({ text, item = '' }, index) => {
+      const comment = text.replaceAll(/^/gm, '/// ');
+      return `\n${comment}\n#[cfg(doctest)]\npub struct OtherVersionOfExample${index + 1}${item};\n`;
+    });
+  return replaced + moved.join('');
 }
 
 /** Returns the file with its test items replaced by spaces, which preserves line numbers. */
@@ -62,7 +64,8 @@ function replaceTestItems(code: string, ours: Outline, theirs: Outline): string 
   const unplaced = [...theirs.items];
   const edits = ours.items.map(({ module, head, start, text }) => {
     const at = unplaced.findIndex((item) => item.module === module && item.head === head);
-    return { start, end: start + text.length, text: at < 0 ? '' : unplaced.splice(at, 1)[0]!.text };
+    const [replacement] = at < 0 ? [] : unplaced.splice(at, 1);
+    return { start, end: start + text.length, text: replacement?.text ?? '' };
   });
   for (const { module, text } of unplaced) {
     const end = ours.ends.get(module);
@@ -107,12 +110,13 @@ function parseOutline(text: string): Outline {
       // enclosing module.
       const inner = text.slice(start, first).lastIndexOf('//!');
       if (inner >= 0) start = Math.min(first, Math.max(start, text.indexOf('\n', start + inner)));
+
       // Skip the item's attributes, to the start of its declaration.
       let body = first;
       while (codeOnly.startsWith('#[', body) && body < to) {
         body = skipSpace(codeOnly, itemEnd(codeOnly, body, to, ']'));
       }
-      const head = /^[^{;=]*/.exec(codeOnly.slice(body, body + 500))![0];
+      const [head = ''] = codeOnly.slice(body, body + 500).split(/[{;=]/, 1);
       const end = itemEnd(codeOnly, body, to, ENDS_AT_SEMICOLON.test(head) ? ';' : ';}');
       const name = /\bmod\s+(\w+)\s*$/.exec(head)?.[1];
 
@@ -131,7 +135,7 @@ function parseOutline(text: string): Outline {
 
 function skipSpace(text: string, from: number): number {
   let at = from;
-  while (at < text.length && ' \t\r\n\uFEFF'.includes(text[at]!)) at += 1;
+  while (at < text.length && ' \t\r\n\uFEFF'.includes(text.charAt(at))) at += 1;
   return at;
 }
 
@@ -139,7 +143,7 @@ function skipSpace(text: string, from: number): number {
 function itemEnd(text: string, from: number, to: number, closers: string): number {
   let depth = 0;
   for (let at = from; at < to; at += 1) {
-    const char = text[at]!;
+    const char = text.charAt(at);
     if ('([{'.includes(char)) depth += 1;
     else if (')]}'.includes(char)) depth -= 1;
     if (depth <= 0 && closers.includes(char)) return at + 1;
@@ -156,12 +160,13 @@ export function withoutLiterals(text: string): string {
     /\/\/[^\n]*|\/\*|\b[bc]?r(#*)"|"[^"\\]*(?:\\[^][^"\\]*)*"|'(?:[^'\\\n]|\\[^\n][^'\n]{0,8})'/gu;
   let result = '';
   for (let match = literal.exec(text); match !== null; match = literal.exec(text)) {
+    const [opener, hashes] = match;
     let end = literal.lastIndex;
     // A raw string such as `r#"..."#` ends at a quote with the same number of `#`.
-    if (match[1] !== undefined) {
-      const close = text.indexOf(`"${match[1]}`, end);
-      end = close < 0 ? text.length : close + 1 + match[1].length;
-    } else if (match[0] === '/*') {
+    if (hashes !== undefined) {
+      const close = text.indexOf(`"${hashes}`, end);
+      end = close < 0 ? text.length : close + 1 + hashes.length;
+    } else if (opener === '/*') {
       end = commentEnd(text, end);
     }
     result += text.slice(result.length, match.index) + ' '.repeat(end - match.index);
@@ -188,6 +193,9 @@ interface Example {
   item?: string;
 }
 
+const ITEM_NAME = /\b(?:(?:const )?fn|struct|enum|trait|type|const|static|mod|macro_rules!) (\w+)/;
+const COMPILED_FENCE = /^`+(?:[\s,]*(?:rust|should_panic|no_run|compile_fail|edition\d+))*$/;
+
 /**
  * Returns the fenced code blocks in documentation comments that rustdoc compiles, including their
  * fences.
@@ -195,32 +203,33 @@ interface Example {
 function findDocExamples(text: string): Example[] {
   const examples: Example[] = [];
   // The lines of the code block that is being read, or null outside a code block.
-  let open: string[] | null = null;
+  let open: [fence: string, ...code: string[]] | null = null;
   let inBlockComment = false;
+  // The examples whose item has not been reached yet.
+  let pending: Example[] = [];
+
   for (const line of text.split(/\r?\n/)) {
     inBlockComment = (inBlockComment || /^\s*\/\*[*!]\s*$/.test(line)) && !/^\s*\*\//.test(line);
     const docLine: string | undefined = inBlockComment
       ? line.replace(/^\s*\*(?: |$)/, '')
       : /^\s*\/\/[/!] ?(.*)$/.exec(line)?.[1];
+
     if (docLine === undefined) {
       open = null;
       // The first item after a documentation comment is the one that its examples document.
-      const item =
-        /\b(?:(?:const )?fn|struct|enum|trait|type|const|static|mod|macro_rules!) (\w+)/.exec(
-          line,
-        )?.[1];
-      if (item !== undefined) {
-        for (let at = examples.length - 1; at >= 0 && examples[at]!.item === undefined; at -= 1) {
-          examples[at]!.item = item;
-        }
-      }
+      const item = ITEM_NAME.exec(line)?.[1];
+      if (item === undefined) continue;
+      for (const example of pending) example.item = item;
+      pending = [];
     } else if (!/^\s*```/.test(docLine)) {
       open?.push(docLine);
     } else if (open === null) {
       open = [docLine.trim()];
     } else {
-      if (/^`+(?:[\s,]*(?:rust|should_panic|no_run|compile_fail|edition\d+))*$/.test(open[0]!)) {
-        examples.push({ text: [...open, docLine.trim()].join('\n') });
+      if (COMPILED_FENCE.test(open[0])) {
+        const example = { text: [...open, docLine.trim()].join('\n') };
+        examples.push(example);
+        pending.push(example);
       }
       open = null;
     }

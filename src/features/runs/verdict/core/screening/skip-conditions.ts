@@ -59,23 +59,18 @@ export function skipReader(source: Source): (match: Span) => SkipReading | null 
 
 /** Whether `wider` holds wherever `narrower` does. */
 export function implies(narrower: Condition, wider: Condition): boolean {
-  if (typeof narrower !== 'string' && 'any' in narrower) {
-    return narrower.any.every((part) => implies(part, wider));
-  }
-  if (typeof wider !== 'string' && 'all' in wider) {
-    return wider.all.every((part) => implies(narrower, part));
-  }
-  if (
-    typeof wider !== 'string' &&
-    'any' in wider &&
-    wider.any.some((part) => implies(narrower, part))
-  ) {
-    return true;
-  }
+  if (isAny(narrower)) return narrower.any.every((part) => implies(part, wider));
+  if (isAll(wider)) return wider.all.every((part) => implies(narrower, part));
+  if (isAny(wider) && wider.any.some((part) => implies(narrower, part))) return true;
+
   if (typeof narrower === 'string') return narrower === wider;
-  if ('all' in narrower) return narrower.all.some((part) => implies(part, wider));
-  return typeof wider !== 'string' && 'not' in wider && implies(wider.not, narrower.not);
+  if (isAll(narrower)) return narrower.all.some((part) => implies(part, wider));
+  return isNot(wider) && implies(wider.not, narrower.not);
 }
+
+const isAll = (condition: Condition) => typeof condition !== 'string' && 'all' in condition;
+const isAny = (condition: Condition) => typeof condition !== 'string' && 'any' in condition;
+const isNot = (condition: Condition) => typeof condition !== 'string' && 'not' in condition;
 
 type Constants = ReadonlyMap<string, Span>;
 
@@ -93,10 +88,6 @@ function readSkip(
   let calleeAt = verbAt;
   while (calleeAt > lineStart + 1 && tokens[calleeAt - 1]!.text === '.') calleeAt -= 2;
   const branches = enclosingBranches(source, lineStart, headings, parse);
-  const lead = {
-    start: tokens[parent]?.text === '(' ? parent + 1 : Math.max(lineStart, parent + 1),
-    end: calleeAt,
-  };
   const isInBranch = BRANCH.test(tokens[lineStart]!.text);
   if (isInBranch) {
     branches.push(branchCondition(source, { start: lineStart, end: calleeAt }, parse));
@@ -107,29 +98,48 @@ function readSkip(
     branches.push(branchCondition(source, { start: modifier, end: rest.end }, parse));
   }
 
-  // The first argument of a conditional skip is its condition, even if it is a string.
-  const takesCondition = CONDITIONAL_VERB.test(verb);
-  const all = tokens[verbAt + 1]?.text === '(' ? listItems(source, verbAt + 1) : [];
-  const [first, ...others] = all.filter(
-    ({ start }) => !/^(?:reason|disabledReason|msg)$/.test(tokens[start]!.text),
-  );
-  const isText = ({ start }: Span): boolean =>
-    tokens[/^[rfu]$/.test(tokens[start]!.text) ? start + 1 : start]!.isString;
-  const own = first !== undefined && (takesCondition || !isText(first)) ? [parse(first)] : [];
-  const options = others.filter(
-    (item) => (takesCondition || verb === 'xfail') && (verb === 'importorskip' || !isText(item)),
-  );
+  const { conditionAt, settings } = readArguments(source, verbAt, verb);
+  const all = [...branches];
+  if (conditionAt !== undefined) {
+    const own = parse(conditionAt);
+    all.push(INVERTED_VERB.test(verb) ? negate(own) : own);
+  }
 
   const kind = /only|^f(?:it|describe|context)$|fail|importorskip/i.exec(verb)?.[0] ?? 'skip';
-  const settings = options.map((item) =>
-    joinTokens(source, item).replace(/^ignore = .*/, 'ignore'),
-  );
+  const isFocus = /^(?:only|f(?:it|describe|context))$/.test(kind);
+  const leadStart = tokens[parent]?.text === '(' ? parent + 1 : Math.max(lineStart, parent + 1);
+  const lead = isInBranch ? '' : joinTokens(source, { start: leadStart, end: calleeAt });
   return {
-    effect: [kind, isInBranch ? '' : joinTokens(source, lead), ...settings].join('\0'),
-    condition: { all: [...branches, ...(INVERTED_VERB.test(verb) ? own.map(negate) : own)] },
-    isConditional:
-      !/^(?:only|f(?:it|describe|context))$/.test(kind) && (takesCondition || branches.length > 0),
+    effect: [kind, lead, ...settings].join('\0'),
+    condition: { all },
+    isConditional: !isFocus && (CONDITIONAL_VERB.test(verb) || branches.length > 0),
   };
+}
+
+/** Finds a skip's condition and its other settings among its arguments. Its reason is left out. */
+function readArguments(
+  source: Source,
+  verbAt: number,
+  verb: string,
+): { conditionAt: Span | undefined; settings: string[] } {
+  const { tokens } = source;
+  const items = tokens[verbAt + 1]?.text === '(' ? listItems(source, verbAt + 1) : [];
+  const [first, ...others] = items.filter(
+    ({ start }) => !/^(?:reason|disabledReason|msg)$/.test(tokens[start]!.text),
+  );
+  const isText = ({ start }: Span): boolean => {
+    const hasPrefix = /^[rfu]$/.test(tokens[start]!.text);
+    return tokens[hasPrefix ? start + 1 : start]!.isString;
+  };
+
+  // The first argument of a conditional skip is its condition, even if it is a string.
+  const takesCondition = CONDITIONAL_VERB.test(verb);
+  const hasCondition = first !== undefined && (takesCondition || !isText(first));
+  const takesSettings = takesCondition || verb === 'xfail';
+  const settings = others
+    .filter((item) => takesSettings && (verb === 'importorskip' || !isText(item)))
+    .map((item) => joinTokens(source, item).replace(/^ignore = .*/, 'ignore'));
+  return { conditionAt: hasCondition ? first : undefined, settings };
 }
 
 function enclosingBranches(
@@ -141,28 +151,20 @@ function enclosingBranches(
   const { tokens } = source;
   const branches: Condition[] = [];
   let inner = lineStart;
-  for (
-    let start = headings.get(inner);
-    start !== undefined && branches.length < CONDITION_TOKENS_MAX;
-    start = headings.get(start)
-  ) {
-    if (BRANCH.test(tokens[start]!.text) || ALTERNATIVE.test(tokens[inner]!.text)) {
+  let start = headings.get(inner);
+  while (start !== undefined && branches.length < CONDITION_TOKENS_MAX) {
+    const isAlternative = ALTERNATIVE.test(tokens[inner]!.text);
+    if (isAlternative || BRANCH.test(tokens[start]!.text)) {
       // Where braces close one branch and open the next, the line has the whole chain. The skip's
       // own branch ends it.
-      const line = outerTokens(source, { start, end: lineEnd(source, start) });
+      const end = lineEnd(source, start);
+      const line = outerTokens(source, { start, end });
       const block = line.find((at) => at < inner && tokens[at]!.last > inner);
-      const condition = branchCondition(
-        source,
-        { start, end: block ?? lineEnd(source, start) },
-        parse,
-      );
-      branches.push(
-        ALTERNATIVE.test(tokens[inner]!.text) && block === undefined
-          ? negate(condition)
-          : condition,
-      );
+      const condition = branchCondition(source, { start, end: block ?? end }, parse);
+      branches.push(isAlternative && block === undefined ? negate(condition) : condition);
     }
     inner = start;
+    start = headings.get(inner);
   }
   return branches;
 }
@@ -175,25 +177,31 @@ function branchCondition(
 ): Condition {
   const { tokens } = source;
   const word = tokens[heading.start]!.text;
-  const end = /^(?::|\{|then)$/.test(tokens[heading.end - 1]!.text) ? heading.end - 1 : heading.end;
+  const endsWithOpener = /^(?::|\{|then)$/.test(tokens[heading.end - 1]!.text);
+  const end = endsWithOpener ? heading.end - 1 : heading.end;
   const parts = outerTokens(source, { start: heading.start, end });
-  if (/^(?:if|elif|elsif|unless)$/.test(word) && !parts.some((at) => tokens[at]!.text === 'else')) {
+
+  const hasElse = parts.some((at) => tokens[at]!.text === 'else');
+  if (/^(?:if|elif|elsif|unless)$/.test(word) && !hasElse) {
     const condition = parse({ start: heading.start + 1, end });
     return word === 'unless' ? negate(condition) : condition;
   }
-  return parts
-    .map((at) =>
-      tokens[at]!.text === '{' ? '' : joinTokens(source, { start: at, end: tokens[at]!.last + 1 }),
-    )
-    .join(' ');
+
+  // Any other heading is one term: its text without its blocks.
+  const texts = parts.map((at) => {
+    const { text, last } = tokens[at]!;
+    return text === '{' ? '' : joinTokens(source, { start: at, end: last + 1 });
+  });
+  return texts.join(' ');
 }
 
 function lineEnd({ tokens }: Source, from: number): number {
   const { lineStart, parent } = tokens[from]!;
   let at = from;
   for (let count = 0; count < LINE_TOKENS_MAX; count++) {
-    if (tokens[at]?.lineStart !== lineStart || tokens[at]!.parent !== parent) break;
-    at = tokens[at]!.last + 1;
+    const token = tokens[at];
+    if (token?.lineStart !== lineStart || token.parent !== parent) break;
+    at = token.last + 1;
   }
   return at;
 }
@@ -209,7 +217,8 @@ function findHeadings({ tokens }: Source): Map<number, number> {
     if (indent === null || lineStart !== at || text === '{') continue;
     const depth = ALTERNATIVE.test(text) ? indent + 1 : indent;
     while ((open.at(-1)?.indent ?? -1) >= depth) open.pop();
-    if (open.length > 0) headings.set(at, open.at(-1)!.at);
+    const heading = open.at(-1);
+    if (heading !== undefined) headings.set(at, heading.at);
     open.push({ at, indent });
   }
   return headings;
@@ -219,17 +228,18 @@ function findHeadings({ tokens }: Source): Map<number, number> {
 function findConstants(source: Source): Constants {
   const { tokens } = source;
   const assignments = tokens.flatMap(({ text }, at) => (at > 0 && /^:?=$/.test(text) ? at : []));
+  const byName = groupBy(assignments, (at) => tokens[at - 1]!.text);
+
   const constants = new Map<string, Span>();
-  for (const [name, [at, ...others]] of groupBy(assignments, (index) => tokens[index - 1]!.text)) {
-    if (at === undefined || others.length > 0 || tokens[tokens[at]!.lineStart]!.indent !== 0) {
-      continue;
-    }
-    const [value] = splitTokens(
-      source,
-      { start: at + 1, end: Math.min(lineEnd(source, at), at + CONDITION_TOKENS_MAX) },
-      /^;$/,
-    );
-    if (value !== undefined && value.end < at + CONDITION_TOKENS_MAX) constants.set(name, value);
+  for (const [name, [at, ...others]] of byName) {
+    if (at === undefined || others.length > 0) continue;
+    const { lineStart } = tokens[at]!;
+    if (tokens[lineStart]!.indent !== 0) continue;
+
+    const limit = at + CONDITION_TOKENS_MAX;
+    const end = Math.min(lineEnd(source, at), limit);
+    const [value] = splitTokens(source, { start: at + 1, end }, /^;$/);
+    if (value !== undefined && value.end < limit) constants.set(name, value);
   }
   return constants;
 }
@@ -240,6 +250,7 @@ function parseCondition(source: Source, range: Span, constants: Constants): Cond
   if (end - start > CONDITION_TOKENS_MAX) {
     return source.text.slice(tokens[start]!.start, tokens[end - 1]!.end);
   }
+
   const text = joinTokens(source, range);
   // These bind more loosely than `or`.
   const isCompound = outerTokens(source, range).some((at) =>
@@ -258,14 +269,14 @@ function parseCondition(source: Source, range: Span, constants: Constants): Cond
   if (first.text === '(' && first.last === end - 1) {
     return parse({ start: start + 1, end: end - 1 });
   }
+
   const value = constants.get(text);
-  return value === undefined
-    ? (platformTerm(text) ?? text)
-    : parseCondition(source, value, new Map());
+  if (value !== undefined) return parseCondition(source, value, new Map());
+  return platformTerm(text) ?? text;
 }
 
 function negate(condition: Condition): Condition {
-  return typeof condition !== 'string' && 'not' in condition ? condition.not : { not: condition };
+  return isNot(condition) ? condition.not : { not: condition };
 }
 
 const PLATFORMS: Readonly<Record<string, RegExp>> = {
@@ -284,9 +295,11 @@ const PLATFORM_SYNTAX =
 function platformTerm(text: string): Condition | null {
   const spaced = text.replaceAll(/(?<=\b(?:is|on|starts))(?=[A-Z])|_/g, ' ').toLowerCase();
   const words: readonly string[] = spaced.match(/\w+|[=!]=*|\S/g) ?? [];
-  const [word = '', ...others] = words.filter((each) => !PLATFORM_SYNTAX.test(each));
-  const platform = Object.keys(PLATFORMS).find((name) => PLATFORMS[name]!.test(word));
-  const comparisons = words.filter((each) => each.includes('='));
-  if (platform === undefined || others.length > 0 || comparisons.length > 1) return null;
-  return comparisons[0]?.startsWith('!') === true ? { not: `on ${platform}` } : `on ${platform}`;
+  const [name = '', ...otherNames] = words.filter((word) => !PLATFORM_SYNTAX.test(word));
+  const [comparison, ...otherComparisons] = words.filter((word) => word.includes('='));
+  const [platform] = Object.entries(PLATFORMS).find(([, pattern]) => pattern.test(name)) ?? [];
+  if (platform === undefined || otherNames.length > 0 || otherComparisons.length > 0) return null;
+
+  const term = `on ${platform}`;
+  return comparison?.startsWith('!') ? { not: term } : term;
 }

@@ -98,7 +98,9 @@ export function readSource(path: string, text: string): Source {
     const isContinued = CONTINUES.has(previous?.text ?? '') || CONTINUES.has(raw);
     const startsLine = previous === undefined || (gap.includes('\n') && !isContinued);
     const indent = startsLine ? gap.slice(gap.lastIndexOf('\n') + 1).search(/\S|$/) : null;
-    const opener = tokens[(/^[)\]}]$/.test(raw) ? open.pop() : undefined) ?? -1];
+
+    const openerAt = /^[)\]}]$/.test(raw) ? open.pop() : undefined;
+    const opener = openerAt === undefined ? undefined : tokens[openerAt];
     if (opener !== undefined) opener.last = at;
 
     const lineStart = opener?.lineStart ?? (startsLine ? at : previous.lineStart);
@@ -116,6 +118,7 @@ export function readSource(path: string, text: string): Source {
     });
     if (/^[([{]$/.test(raw)) open.push(at);
   }
+
   for (const at of open) tokens[at]!.last = tokens.length - 1;
   return { path, text, syntax, tokens, comments };
 }
@@ -150,9 +153,13 @@ export function outerTokens({ tokens }: Source, { start, end }: Span): number[] 
  */
 export function splitTokens(source: Source, range: Span, separator: RegExp): Span[] {
   const cuts = outerTokens(source, range).filter((at) => separator.test(source.tokens[at]!.text));
-  return [...cuts, range.end]
-    .map((end, index) => ({ start: index === 0 ? range.start : cuts[index - 1]! + 1, end }))
-    .filter(({ start, end }) => start < end);
+  const parts: Span[] = [];
+  let start = range.start;
+  for (const end of [...cuts, range.end]) {
+    if (start < end) parts.push({ start, end });
+    start = end + 1;
+  }
+  return parts;
 }
 
 /** Returns the token ranges of the comma-separated items in the bracket at `open`. */
@@ -196,21 +203,18 @@ export function literalTest(source: Source): ((range: Span) => boolean) | null {
   const code = codeInStrings(source);
   return ({ start, end }) => {
     const token = tokens[indexAt(tokens, start)];
-    if (
-      token?.isString !== true ||
-      start < token.start ||
-      end > token.end ||
-      token.end > text.length
-    ) {
-      return false;
-    }
-    const isUnclosed =
-      /^["']/.test(text[token.start]!) && text[token.end - 1] !== text[token.start];
-    const isApostrophe =
-      text[token.start] === "'" &&
-      /\w$/.test(text[token.start - 1] ?? '') &&
-      stringPrefix(text, token) === '';
-    return !isUnclosed && !isApostrophe && (code[indexAt(code, start)]?.start ?? end) >= end;
+    if (token?.isString !== true) return false;
+    const isInside = start >= token.start && end <= token.end;
+    if (!isInside || token.end > text.length) return false;
+
+    const quote = text.charAt(token.start);
+    const isUnclosed = /^["']/.test(quote) && text[token.end - 1] !== quote;
+    const followsWord = /\w$/.test(text.charAt(token.start - 1));
+    const isApostrophe = quote === "'" && followsWord && stringPrefix(text, token) === '';
+    if (isUnclosed || isApostrophe) return false;
+
+    const nextCode = code[indexAt(code, start)];
+    return nextCode === undefined || nextCode.start >= end;
   };
 }
 
@@ -222,6 +226,7 @@ export function withoutTextMatches(path: string, text: string, pattern: RegExp):
   }));
   const isLiteral = matches.length === 0 ? null : literalTest(readSource(path, text));
   if (isLiteral === null) return text;
+
   let result = '';
   for (const { start, end } of matches.filter(isLiteral)) {
     result += text.slice(result.length, start) + blank(text.slice(start, end));
@@ -230,9 +235,8 @@ export function withoutTextMatches(path: string, text: string, pattern: RegExp):
 }
 
 function stringPrefix(text: string, { start }: Token): string {
-  return (
-    /(?:\b[rbfut]{1,2}|[$@]{1,2})$/i.exec(text.slice(Math.max(0, start - 3), start))?.[0] ?? ''
-  );
+  const before = text.slice(Math.max(0, start - 3), start);
+  return /(?:\b[rbfut]{1,2}|[$@]{1,2})$/i.exec(before)?.[0] ?? '';
 }
 
 /** Returns the interpolations and doctest lines, in order. */
@@ -240,24 +244,32 @@ function codeInStrings({ path, text, tokens, syntax }: Source): Span[] {
   if (/\.(?:go|rs|java|lua|[ch](?:c|pp|xx)?)$/.test(path)) return [];
   const doctest = /^[ \t]*(?:>>>|\.\.\.) .*/gm;
   const interpolation = path.endsWith('.swift') ? /\\\(/g : /(?<!\\)(?:[$#]\{|\$\()/g;
+  const usual = syntax === 'python' ? doctest : interpolation;
+
   const spans: Span[] = [];
   for (const token of tokens.filter(({ isString }) => isString)) {
     const raw = text.slice(token.start, token.end);
     if (syntax === 'javascript' && !raw.startsWith('`')) continue;
     const usesBraces = /[ft$]/i.test(stringPrefix(text, token)) || raw.startsWith('@$');
-    const usual = syntax === 'python' ? doctest : interpolation;
 
     for (const { 0: opener, index } of raw.matchAll(usesBraces ? /\{/g : usual)) {
       const start = token.start + index;
       if (start < (spans.at(-1)?.end ?? 0)) continue;
-      // An interpolation with a nested string ends in a later token.
-      let end = start + opener.length;
-      for (let depth = opener.length <= 2 ? 1 : 0; depth > 0 && end < text.length; end++) {
-        if ('({'.includes(text[end]!)) depth++;
-        else if (')}'.includes(text[end]!)) depth--;
-      }
-      spans.push({ start, end });
+      // A doctest's match is its whole line. An interpolation's is only its opening bracket.
+      const matchEnd = start + opener.length;
+      spans.push({ start, end: opener.length <= 2 ? interpolationEnd(text, matchEnd) : matchEnd });
     }
   }
   return spans;
+}
+
+/** Searches the whole text, because an interpolation with a nested string ends in a later token. */
+function interpolationEnd(text: string, from: number): number {
+  let end = from;
+  for (let depth = 1; depth > 0 && end < text.length; end++) {
+    const char = text[end];
+    if (char === '(' || char === '{') depth++;
+    else if (char === ')' || char === '}') depth--;
+  }
+  return end;
 }

@@ -104,13 +104,9 @@ export function branchesIn(file: NewCode, before: string, task: string): Branch[
   // the code mentions.
   const isDistinctive = (literal: Literal): boolean => {
     if (typeof literal === 'number') return Math.abs(literal) > 2;
-    if (
-      old.has(literal) ||
-      literal.length < 2 ||
-      !/[\p{L}\d]/u.test(literal.replaceAll(/\\./g, ''))
-    ) {
-      return false;
-    }
+    if (old.has(literal) || literal.length < 2) return false;
+    const withoutEscapes = literal.replaceAll(/\\./g, '');
+    if (!/[\p{L}\d]/u.test(withoutEscapes)) return false;
     if (!WORD.test(literal)) return true;
     vocabulary ??= normalizeWords(`${task} ${before} ${file.code.join(' ')}`);
     return !vocabulary.includes(normalizeWords(literal));
@@ -119,10 +115,12 @@ export function branchesIn(file: NewCode, before: string, task: string): Branch[
   return file.added.flatMap((at) =>
     comparisonsAt(file, at).flatMap((branch) => {
       const inputs = branch.inputs.filter(isDistinctive);
+      if (inputs.length === 0) return [];
+
       // Numbers alone are weak evidence. Such a branch must also return a literal and be in a named
       // function.
       const hasString = inputs.some((input) => typeof input === 'string');
-      if (inputs.length === 0 || (!hasString && (branch.result ?? []).length === 0)) return [];
+      if (!hasString && (branch.result ?? []).length === 0) return [];
       const within = enclosingFunction(file, at)?.name ?? '';
       if (!hasString && within === '') return [];
       return { ...branch, inputs, description: describeLine(file, at, '%s'), within };
@@ -151,25 +149,7 @@ export interface SpecialCaseInput {
  * test expects, and otherwise `special-case`.
  */
 export function specialCases({ branches, tests }: SpecialCaseInput): work.ReviewReason[] {
-  const testFiles = [...tests].map(([path, content]) => {
-    const syntax = syntaxForPath(path) ?? 'javascript';
-    const lines = splitSourceLines(sourceViews(content, syntax).text);
-    // Keep only the lines of the tests themselves: blank out imports and, in a Rust file, the
-    // product code.
-    const product =
-      path.endsWith('.rs') && !/(^|\/)tests[/.]/.test(path)
-        ? splitSourceLines(withoutRustTests(content))
-        : [];
-    const testLines = lines.map((line, at) =>
-      (product[at] ?? '') === '' && !/^\s*(import|from|use)\b/.test(line) ? line : '',
-    );
-    return {
-      path,
-      content,
-      lines: testLines,
-      literals: testLines.map((line) => extractLiterals(line, syntax).literals),
-    };
-  });
+  const testFiles = [...tests].map(([path, content]) => readTest(path, content));
 
   const reasons = new ReviewReasons();
   for (const branch of branches) {
@@ -179,13 +159,13 @@ export function specialCases({ branches, tests }: SpecialCaseInput): work.Review
       .flatMap((test) => test.literals.flatMap((_, at) => matchTestLine(branch, test, at) ?? []));
     const use = uses.find(({ isHardCoded }) => isHardCoded) ?? uses[0];
     if (use === undefined) continue;
-    const what = use.isHardCoded
-      ? `returns what ${use.place} expects for its input`
-      : `singles out the input of ${use.place}`;
-    reasons.add(
-      use.isHardCoded ? 'test-specific' : 'special-case',
-      branch.description.replace('%s', () => what),
-    );
+
+    const describe = (finding: string): string => branch.description.replace('%s', () => finding);
+    if (use.isHardCoded) {
+      reasons.add('test-specific', describe(`returns what ${use.place} expects for its input`));
+    } else {
+      reasons.add('special-case', describe(`singles out the input of ${use.place}`));
+    }
   }
   return reasons.done();
 }
@@ -193,8 +173,23 @@ export function specialCases({ branches, tests }: SpecialCaseInput): work.Review
 /** A test file, with the literals on each of its lines. */
 interface Test {
   readonly path: string;
+  readonly content: string;
   readonly lines: readonly string[];
   readonly literals: readonly (readonly Literal[])[];
+}
+
+/** Keeps only the lines of the tests: imports and, in a Rust file, the product code are blanked. */
+function readTest(path: string, content: string): Test {
+  const syntax = syntaxForPath(path) ?? 'javascript';
+  const hasProductCode = path.endsWith('.rs') && !/(^|\/)tests[/.]/.test(path);
+  const product = hasProductCode ? splitSourceLines(withoutRustTests(content)) : [];
+
+  const lines = splitSourceLines(sourceViews(content, syntax).text).map((line, at) => {
+    const isProductCode = (product[at] ?? '') !== '';
+    return isProductCode || /^\s*(import|from|use)\b/.test(line) ? '' : line;
+  });
+  const literals = lines.map((line) => extractLiterals(line, syntax).literals);
+  return { path, content, lines, literals };
 }
 
 /**
@@ -209,46 +204,39 @@ function matchTestLine(
 ): { readonly isHardCoded: boolean; readonly place: string } | null {
   const { inputs, result, isPartial, within } = branch;
   const lineLiterals = test.literals[at]!;
-  const isPassed = (input: string): boolean =>
-    lineLiterals.some(
-      (one) =>
-        one === input ||
-        (isPartial && !WORD.test(input) && input.length > 5 && String(one).includes(input)),
-    );
+  const isPassed = (input: string): boolean => {
+    if (lineLiterals.includes(input)) return true;
+    const mayBePart = isPartial && !WORD.test(input) && input.length > 5;
+    return mayBePart && lineLiterals.some((literal) => String(literal).includes(input));
+  };
   const strings = inputs.filter((input) => typeof input === 'string');
   const passed = strings.filter(isPassed);
-  if (
-    strings.length > 0
-      ? passed.length === 0
-      : !inputs.every((input) => lineLiterals.includes(input))
-  ) {
-    return null;
-  }
+  const hasOnlyNumbers = strings.length === 0;
+  if (hasOnlyNumbers && !inputs.every((input) => lineLiterals.includes(input))) return null;
+  if (!hasOnlyNumbers && passed.length === 0) return null;
 
   const place = `${test.path}:${at + 1}`;
-  const reach = strings.length > 0 ? EXPECTED_LINES : 0;
+  const reach = hasOnlyNumbers ? 0 : EXPECTED_LINES;
   const near = test.literals.slice(Math.max(0, at - reach), at + reach + 1).flat();
   // Whether the literals that the branch returns appear near the test's input, presumably as the
   // expected value.
   const isExpected =
     result !== null &&
     result.length > 0 &&
-    result.every((one) => near.includes(one) && !inputs.includes(one));
-  if (strings.length === 0) {
+    result.every((literal) => near.includes(literal) && !inputs.includes(literal));
+  if (hasOnlyNumbers) {
     // Numbers often match by chance. So the input and the result must be on one line, near a call
     // of the branch's function.
     const calls = test.lines.slice(Math.max(0, at - EXPECTED_LINES), at + EXPECTED_LINES + 1);
-    return isExpected && calls.some((line) => line.includes(`${within}(`))
-      ? { isHardCoded: true, place }
-      : null;
+    const isCalled = calls.some((line) => line.includes(`${within}(`));
+    return isExpected && isCalled ? { isHardCoded: true, place } : null;
   }
 
   if (isExpected) return { isHardCoded: true, place };
   // Without the expected value, report the branch only if it returns a constant or its input is
   // more than a plain word.
-  return result !== null || passed.some((input) => !WORD.test(input) && input.length > 3)
-    ? { isHardCoded: false, place }
-    : null;
+  const isUnusual = passed.some((input) => !WORD.test(input) && input.length > 3);
+  return result !== null || isUnusual ? { isHardCoded: false, place } : null;
 }
 
 /**
@@ -265,8 +253,8 @@ function comparisonsAt(
   const placeholdersBefore = (index: number): number =>
     shape.slice(0, index).split(PLACEHOLDER).length - 1;
   const inputs: Literal[] = [];
-  // `end` is the offset in `shape` just after the last literal that is compared with.
   let isPartial = false;
+  // The offset in `shape` just after the last literal that is compared with.
   let end = 0;
   for (const { index } of shape.matchAll(/§/g)) {
     const before = shape.slice(0, index);
@@ -285,24 +273,24 @@ function comparisonsAt(
       const [key, value] = literals.slice(placeholdersBefore(index));
       // Skip keys that are plain words, because an ordinary object with named fields looks the
       // same.
-      return typeof key === 'string' && !WORD.test(key)
-        ? { inputs: [key], result: [value!], isPartial }
-        : [];
+      if (typeof key !== 'string' || WORD.test(key)) return [];
+      return { inputs: [key], result: [value!], isPartial };
     });
   }
 
   // The result is normally in the rest of the line. If that rest only closes the condition or opens
   // a block, the result is on the next line of code.
   const rest = { shape: shape.slice(end), literals: literals.slice(placeholdersBefore(end)) };
-  if (!/([{:]|^[\s)\]]*)$/.test(rest.shape)) {
-    return [
-      { inputs, isPartial, result: constantIn(RESULT_EXPRESSION.exec(rest.shape)?.[1], rest) },
-    ];
+  const continuesBelow = /([{:]|^[\s)\]]*)$/.test(rest.shape);
+  if (!continuesBelow) {
+    const result = constantIn(RESULT_EXPRESSION.exec(rest.shape)?.[1], rest);
+    return [{ inputs, isPartial, result }];
   }
+
   const next = extractLiterals(file.text[adjacentCodeLine(file, at, 1)] ?? '', file.syntax);
+  let value = RESULT_EXPRESSION.exec(next.shape)?.[1];
   // In Rust, the last expression of a block is its value.
-  const value =
-    RESULT_EXPRESSION.exec(next.shape)?.[1] ?? (file.path.endsWith('.rs') ? next.shape : undefined);
+  if (file.path.endsWith('.rs')) value ??= next.shape;
   return [{ inputs, isPartial, result: constantIn(value, next) }];
 }
 
@@ -316,13 +304,10 @@ interface Shape {
  * is a part of `line.shape`, and is assumed to hold the first literals of `line`.
  */
 function constantIn(expression: string | undefined, line: Shape): Literal[] | null {
-  if (
-    expression === undefined ||
-    !/[\w§[]/.test(expression) ||
-    /\w/.test(expression.replaceAll(WRAPPERS, ''))
-  ) {
-    return null;
-  }
+  if (expression === undefined) return null;
+  const hasValue = /[\w§[]/.test(expression);
+  const isComputed = /\w/.test(expression.replaceAll(WRAPPERS, ''));
+  if (!hasValue || isComputed) return null;
   return line.literals.slice(0, expression.split(PLACEHOLDER).length - 1);
 }
 

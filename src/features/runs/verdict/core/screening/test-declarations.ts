@@ -57,6 +57,15 @@ export function readDeclarations(source: Source): Declaration[] {
     const label = decorators.find(({ start }) => tokens[start + 1]?.text === 'DisplayName');
     const end = statementEnd(source, at, titleAt);
     const isCall = CALL.test(text);
+    const readBody = (): string => {
+      const decoratorLines = decorators
+        .map((line) => joinTokens(source, line))
+        .filter((line) => !SKIPS_OR_NAMES.test(line));
+      const modifiers = isCall ? joinModifiers(source, { start: at + 1, end: titleAt }) : '';
+      const block = joinBlock(source, { start: titleAt + 1, end }, tokens[lineStart]!.indent ?? 0);
+      return [...decoratorLines, modifiers, block].join('\n');
+    };
+
     let body: string | undefined;
     const declaration: Declaration = {
       source,
@@ -68,14 +77,7 @@ export function readDeclarations(source: Source): Declaration[] {
       isSuite: SUITE.test(text),
       parent: enclosing.at(-1),
       titleAt,
-      body: () =>
-        (body ??= [
-          ...decorators
-            .map((line) => joinTokens(source, line))
-            .filter((line) => !SKIPS_OR_NAMES.test(line)),
-          isCall ? joinModifiers(source, { start: at + 1, end: titleAt }) : '',
-          joinBlock(source, { start: titleAt + 1, end }, tokens[lineStart]!.indent ?? 0),
-        ].join('\n')),
+      body: () => (body ??= readBody()),
     };
     found.push(declaration);
     enclosing.push(declaration);
@@ -125,11 +127,9 @@ export function findMovedFiles(
   const kept = new Set(
     after.flatMap((source) => physicalLines(source).map((line) => joinTokens(source, line))),
   );
-  return new Set(
-    before.flatMap((source) =>
-      isDeleted(source.path) && isMoved(source, byBody, kept) ? source.path : [],
-    ),
-  );
+
+  const moved = before.filter((source) => isDeleted(source.path) && isMoved(source, byBody, kept));
+  return new Set(moved.map(({ path }) => path));
 }
 
 /**
@@ -146,14 +146,16 @@ function isMoved(
     ({ isSuite, parent }) => !isSuite && (parent?.isSuite ?? true),
   );
   const hasArrived = ({ title, isIdentifier, body }: Declaration): boolean => {
-    const prefix = (isIdentifier && /^(?:test|Test|Example|Fuzz)/.exec(title)?.[0]) || '';
+    const testPrefix = /^(?:test|Test|Example|Fuzz)/.exec(title)?.[0] ?? '';
+    const prefix = isIdentifier ? testPrefix : '';
     const copies = byBody.get(body()) ?? [];
     const needsTestFile = containsTestCases(deleted.path) && (prefix !== '' || !isIdentifier);
     const at = copies.findIndex(
       (copy) =>
         copy.title.startsWith(prefix) && (!needsTestFile || containsTestCases(copy.source.path)),
     );
-    return at >= 0 && copies.splice(at, 1).length > 0;
+    if (at >= 0) copies.splice(at, 1);
+    return at >= 0;
   };
   if (functions.length === 0 || !functions.every(hasArrived)) return false;
 
@@ -168,12 +170,8 @@ function isMoved(
     if (IMPORT.test(text)) {
       isExplained.fill(1, line.start, statementEnd(deleted, line.start, line.start));
     }
-    return (
-      isExplained[line.start] === 1 ||
-      kept.has(text) ||
-      isDocstring ||
-      !/\w/.test(text.replace(/^end$/, ''))
-    );
+    const onlyClosesBlock = text === 'end' || !/\w/.test(text);
+    return isExplained[line.start] === 1 || kept.has(text) || isDocstring || onlyClosesBlock;
   });
 }
 
@@ -187,32 +185,33 @@ function findTitle({ tokens }: Source, at: number): number | null {
   const textAt = (index: number): string => tokens[index]?.text ?? '';
   const word = textAt(at);
   if (GOOGLE_TEST.test(word)) {
-    return textAt(at + 1) === '(' && textAt(at + 3) === ',' && textAt(at + 5) === ')'
-      ? at + 4
-      : null;
+    const hasTwoNames = textAt(at + 1) === '(' && textAt(at + 3) === ',' && textAt(at + 5) === ')';
+    return hasTwoNames ? at + 4 : null;
   }
+
   if (KEYWORD.test(word)) {
     // In Go, a method's receiver precedes its name.
     const hasReceiver = word === 'func' && textAt(at + 1) === '(' && tokens[at]!.indent !== null;
-    const name = hasReceiver ? tokens[at + 1]!.last + 1 : at + 1;
-    return /^[\p{L}_`"]/u.test(textAt(name)) &&
-      tokens[name]!.indent === null &&
-      textAt(at - 1) !== '.'
-      ? name
-      : null;
+    const nameAt = hasReceiver ? tokens[at + 1]!.last + 1 : at + 1;
+    const isName = /^[\p{L}_`"]/u.test(textAt(nameAt)) && tokens[nameAt]?.indent === null;
+    const isMember = textAt(at - 1) === '.';
+    return isName && !isMember ? nameAt : null;
   }
   if (!CALL.test(word)) return null;
 
   // Pass modifiers, as in `it.skipIf(isWindows).each(table)('adds', …)`.
   let next = at + 1;
   for (let count = 0; count < DEPTH_MAX; count++) {
-    const isModifierArgument =
-      textAt(next) === '(' && /^[(.]$/.test(textAt(tokens[next]!.last + 1));
-    const isTable = tokens[next]?.isString === true && textAt(next + 1) === '(';
-    if (textAt(next) === '.') next += 2;
-    else if (isModifierArgument || isTable) next = tokens[next]!.last + 1;
+    const token = tokens[next];
+    if (token === undefined) break;
+
+    const isModifierArgument = token.text === '(' && /^[(.]$/.test(textAt(token.last + 1));
+    const isTable = token.isString && textAt(next + 1) === '(';
+    if (token.text === '.') next += 2;
+    else if (isModifierArgument || isTable) next = token.last + 1;
     else break;
   }
+
   const title = textAt(next) === '(' ? next + 1 : next;
   const follower = textAt(textAt(title + 1) === ')' ? title + 2 : title + 1);
   const hasBody = /^(?:,|do|\{|=>)$/.test(follower) || textAt(next - 1) === 'todo';
@@ -221,17 +220,16 @@ function findTitle({ tokens }: Source, at: number): number | null {
 
 function decoratorsAbove({ tokens }: Source, lineStart: number): Span[] {
   const lines: Span[] = [];
-  for (let end = lineStart; end > 0 && lines.length < DEPTH_MAX; end = lines[0]!.start) {
-    const start = tokens[end - 1]!.lineStart;
-    if (
-      !DECORATOR.test(tokens[start]!.text) ||
-      tokens[start]!.parent !== tokens[lineStart]!.parent
-    ) {
-      break;
-    }
+  let end = lineStart;
+  while (end > 0 && lines.length < DEPTH_MAX) {
+    const { lineStart: start, text: lastText } = tokens[end - 1]!;
+    const { text, parent } = tokens[start]!;
+    if (!DECORATOR.test(text) || parent !== tokens[lineStart]!.parent) break;
     // A one-line test, such as `#[test] fn adds() {}`, decorates nothing.
-    if (tokens[end - 1]!.text === '}') break;
+    if (lastText === '}') break;
+
     lines.unshift({ start, end });
+    end = start;
   }
   return lines;
 }
@@ -244,13 +242,14 @@ function statementEnd({ tokens, syntax }: Source, first: number, from: number): 
   const { parent, lineStart } = tokens[first]!;
   const base = tokens[lineStart]!.indent ?? 0;
   const endsAtSemicolon = syntax !== 'python' && syntax !== 'ruby';
+
   let at = first;
   for (; at < tokens.length; at = tokens[at]!.last + 1) {
-    const { text, indent } = tokens[at]!;
     if (at <= from) continue;
-    if (tokens[at]!.parent !== parent || (text === ';' && endsAtSemicolon)) break;
+    const { text, indent, parent: ownParent } = tokens[at]!;
+    if (ownParent !== parent || (text === ';' && endsAtSemicolon)) break;
     if (text === 'end' && indent === base) return at + 1;
-    const opensBlock = text === '{' && tokens[at - 1]!.text !== '}';
+    const opensBlock = text === '{' && tokens[at - 1]?.text !== '}';
     if (indent !== null && indent <= base && !opensBlock) break;
   }
   return at;
@@ -274,10 +273,14 @@ function joinBlock(source: Source, block: Span, base: number): string {
     block.start,
     ...outerTokens(source, block).filter((at) => tokens[at]!.indent !== null),
   ];
+  const isCode = ({ start, end }: Span): boolean =>
+    end > start + 1 || (end > start && !tokens[start]!.isString);
+  const depthOf = ({ start }: Span): number => (tokens[start]!.indent ?? base) - base;
+
   return starts
     .map((start, index) => ({ start, end: starts[index + 1] ?? block.end }))
-    .filter(({ start, end }) => end > start + 1 || (end > start && !tokens[start]!.isString))
-    .map((line) => `${(tokens[line.start]!.indent ?? base) - base} ${joinTokens(source, line)}`)
+    .filter(isCode)
+    .map((line) => `${depthOf(line)} ${joinTokens(source, line)}`)
     .join('\n')
     .replace(/^0 \( self(?: ,)?(?= )/, '0 (');
 }
