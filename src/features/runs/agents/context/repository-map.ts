@@ -31,27 +31,21 @@ export async function repositoryMap(
     (a, b) =>
       importanceTier(a.path) - importanceTier(b.path) || pathDepth(a.path) - pathDepth(b.path),
   );
-  const sources = ordered.filter(({ path, blob }) => blob !== null && hasDeclarations(path));
-  const texts = await objects.texts(sources.slice(0, SOURCES_MAX).map(({ blob }) => blob!));
+  const sources = ordered.flatMap(({ path, blob }) =>
+    blob !== null && hasDeclarations(path) ? [{ path, blob }] : [],
+  );
+  const texts = await objects.texts(sources.slice(0, SOURCES_MAX).map(({ blob }) => blob));
+
   const symbols = new Map<string, string[]>();
   const imports = new Map<string, number>();
   for (const { path, blob } of sources) {
-    const text = texts.get(blob!);
+    const text = texts.get(blob);
     if (text === undefined) continue;
-    const names = new Set(
-      findDeclarations(path, text).flatMap(({ name, isMember }) => (isMember ? [] : [name])),
-    );
-    symbols.set(
-      path,
-      [...names].toSorted((a, b) => Number(CONSTANT.test(a)) - Number(CONSTANT.test(b))),
-    );
-    for (const word of new Set(
-      (text.match(IMPORT) ?? []).flatMap((line) => line.match(/[\w-]+/g) ?? []),
-    )) {
-      imports.set(word, (imports.get(word) ?? 0) + 1);
-    }
+    symbols.set(path, topLevelSymbols(path, text));
+    for (const word of wordsInImports(text)) imports.set(word, (imports.get(word) ?? 0) + 1);
     await nextTurn();
   }
+
   // Estimate how often each file is imported. `imports` counts the files that mention each word in
   // an import line. A file is matched by its bare name, so files with the same name split the
   // count.
@@ -68,6 +62,17 @@ export async function repositoryMap(
   return mapText(ranked, chars, sources.length - symbols.size);
 }
 
+function topLevelSymbols(path: string, text: string): string[] {
+  const declarations = findDeclarations(path, text).filter(({ isMember }) => !isMember);
+  const names = new Set(declarations.map(({ name }) => name));
+  return [...names].toSorted((a, b) => Number(CONSTANT.test(a)) - Number(CONSTANT.test(b)));
+}
+
+function wordsInImports(text: string): Set<string> {
+  const importLines = text.match(IMPORT) ?? [];
+  return new Set(importLines.flatMap((line) => line.match(/[\w-]+/g) ?? []));
+}
+
 /**
  * Renders the map in at most `chars` characters, or returns '' if not even the heading fits.
  * `files` are in order of importance. `unread` is the number of source files whose symbols are
@@ -75,31 +80,20 @@ export async function repositoryMap(
  */
 export function mapText(files: readonly MappedFile[], chars: number, unread = 0): string {
   const fileCount = files.length;
+  if (fileCount === 0) return '';
+  const outline = directoryOutline(files, chars / 5);
+
   // Renders the names of the first `named` files, and the symbols of the first `described` files.
   const render = (named: number, described: number): string => {
     const withoutSymbols =
       unread + files.slice(described, named).filter(({ symbols }) => symbols.length > 0).length;
-    const omissions = [
-      ...(named < fileCount ? [`${fileCount - named} of ${fileCount} files`] : []),
-      ...(withoutSymbols > 0
-        ? [`the symbols of ${withoutSymbols} ${withoutSymbols === 1 ? 'file' : 'files'}`]
-        : []),
-    ];
-    const note =
-      omissions.length === 0
-        ? ''
-        : ` It is abridged: it omits ${omissions.join(' and ')}. Use list and search for those.`;
     const shown = files
       .slice(0, named)
       .map((file, i) => (i < described ? file : { ...file, symbols: [] }));
-    return [
-      `${HEADING}${note}`,
-      ...directoryLines(shown),
-      ...(named < fileCount ? [outline] : []),
-    ].join('\n');
+    const lines = [heading(fileCount, named, withoutSymbols), ...directoryLines(shown)];
+    if (named < fileCount) lines.push(outline);
+    return lines.join('\n');
   };
-  const outline = directoryOutline(files, chars / 5);
-  if (fileCount === 0) return '';
 
   // `mayFit` avoids rendering a huge list: each file takes at least three characters.
   const mayFit = fileCount <= chars / 3;
@@ -108,17 +102,29 @@ export function mapText(files: readonly MappedFile[], chars: number, unread = 0)
   // Tests and examples are named before any symbol too. Other files are, if all names leave a third
   // of the map.
   const hasAllNames = mayFit && render(fileCount, 0).length <= (2 * chars) / 3;
-  const wanted = hasAllNames
-    ? fileCount
-    : files.findLastIndex(({ path }) => importanceTier(path) <= 2) + 1;
+  const essentialCount = files.findLastIndex(({ path }) => importanceTier(path) <= 2) + 1;
+  const wanted = hasAllNames ? fileCount : essentialCount;
   const named = largest(Math.min(wanted, chars), (count) => render(count, 0).length <= chars);
+
   const withSymbols = (count: number): string => render(Math.max(named, count), count);
-  const text = withSymbols(
-    named < wanted
-      ? 0
-      : largest(Math.min(fileCount, chars), (count) => withSymbols(count).length <= chars),
-  );
+  let described = 0;
+  if (named >= wanted) {
+    described = largest(Math.min(fileCount, chars), (count) => withSymbols(count).length <= chars);
+  }
+  const text = withSymbols(described);
   return text.length <= chars ? text : '';
+}
+
+/** Returns the first line of the map, which states what the map omits. */
+function heading(fileCount: number, named: number, withoutSymbols: number): string {
+  const omissions: string[] = [];
+  if (named < fileCount) omissions.push(`${fileCount - named} of ${fileCount} files`);
+  if (withoutSymbols > 0) {
+    const noun = withoutSymbols === 1 ? 'file' : 'files';
+    omissions.push(`the symbols of ${withoutSymbols} ${noun}`);
+  }
+  if (omissions.length === 0) return HEADING;
+  return `${HEADING} It is abridged: it omits ${omissions.join(' and ')}. Use list and search for those.`;
 }
 
 /**
@@ -138,17 +144,23 @@ function largest(max: number, fits: (count: number) => boolean): number {
 
 function directoryLines(files: readonly MappedFile[]): string[] {
   const byDirectory = Map.groupBy(files, ({ path }) => path.slice(0, path.lastIndexOf('/') + 1));
-  return [...byDirectory.keys()].toSorted().flatMap((directory) => [
+  return sortedByName(byDirectory).flatMap(([directory, members]) => [
     directory === '' ? './' : quotedPath(directory),
-    ...byDirectory
-      .get(directory)!
-      .map(({ path, symbols }) => {
-        const more = symbols.length > SYMBOLS_MAX ? [`+${symbols.length - SYMBOLS_MAX} more`] : [];
-        const names = [...symbols.slice(0, SYMBOLS_MAX), ...more].join(', ');
-        return ` ${quotedPath(path.slice(directory.length))}${names === '' ? '' : `: ${names}`}`;
-      })
+    ...members
+      .map(({ path, symbols }) => fileLine(path.slice(directory.length), symbols))
       .toSorted(),
   ]);
+}
+
+function fileLine(name: string, symbols: readonly string[]): string {
+  const shown = symbols.slice(0, SYMBOLS_MAX);
+  if (symbols.length > SYMBOLS_MAX) shown.push(`+${symbols.length - SYMBOLS_MAX} more`);
+  const list = shown.join(', ');
+  return list === '' ? ` ${quotedPath(name)}` : ` ${quotedPath(name)}: ${list}`;
+}
+
+function sortedByName<T>(groups: ReadonlyMap<string, T>): [string, T][] {
+  return [...groups].toSorted(([a], [b]) => (a < b ? -1 : 1));
 }
 
 /** Summarizes the number of files in each directory, as many levels deep as fit. */
@@ -159,9 +171,9 @@ function directoryOutline(files: readonly MappedFile[], chars: number): string {
       files,
       ({ path }) => path.split('/').slice(0, -1).slice(0, depth).join('/') || '.',
     );
-    const counts = [...groups.keys()]
-      .toSorted()
-      .map((name) => `${quotedPath(name)}/ ${groups.get(name)!.length}`);
+    const counts = sortedByName(groups).map(
+      ([name, members]) => `${quotedPath(name)}/ ${members.length}`,
+    );
     const text = `All files, counted by directory: ${counts.join(', ')}`;
     if (text.length > chars) break;
     outline = text;
@@ -174,12 +186,8 @@ function directoryOutline(files: readonly MappedFile[], chars: number): string {
  * examples, other files, vendored code.
  */
 function importanceTier(path: string): number {
-  if (
-    pathDepth(path) === 1 &&
-    (isManifest(path) || /^(?:readme|agents|contributing)\b/i.test(path))
-  ) {
-    return 0;
-  }
+  const isGuide = /^(?:readme|agents|contributing)\b/i.test(path);
+  if (pathDepth(path) === 1 && (isManifest(path) || isGuide)) return 0;
   if (/(?:^|\/)(?:vendor|third_party|dist)\//.test(path)) return 4;
   if (!hasDeclarations(path)) return 3;
   return isTestFile(path) || /^(?:bench\w*|examples?|samples?|docs?)\//.test(path) ? 2 : 1;
@@ -192,6 +200,6 @@ function pathDepth(path: string): number {
 /** Returns the name by which other files import this one. */
 function importName(path: string): string {
   const [name = '', directory = ''] = path.split('/').toReversed();
-  const stem = name.split('.')[0]!;
+  const [stem = ''] = name.split('.');
   return /^(?:index|mod|lib|__init__)$/.test(stem) || name.endsWith('.go') ? directory : stem;
 }

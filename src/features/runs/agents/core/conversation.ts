@@ -65,6 +65,7 @@ export function replyRejectionReason(
   }
   // An agent with `only` set is limited to that goal's tasks, so it cannot act on a reply.
   if (!agents.some(({ only }) => only === null)) return `run ${run} was started without an agent`;
+
   if (attempts.length >= ATTEMPTS_MAX || messages.length >= MESSAGES_MAX) {
     return `${name} has reached the limit of ${ATTEMPTS_MAX} attempts or ${MESSAGES_MAX} messages`;
   }
@@ -77,12 +78,11 @@ export function replyRejectionReason(
   if (totalChars(unreadReplies(task)) + text.length > UNREAD_CHARS_MAX) {
     return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
   }
-  if (
-    messages.flatMap((message) => message.images ?? []).length + images.length >
-    REPLY_IMAGES_MAX
-  ) {
+  const storedImages = messages.flatMap((message) => message.images ?? []);
+  if (storedImages.length + images.length > REPLY_IMAGES_MAX) {
     return `the replies to ${name} would have more than ${REPLY_IMAGES_MAX} images`;
   }
+
   // Edits are refused while the task is in progress. They are also refused if the task has moved on
   // since they were made, which shows in `step`, its count of activities.
   const isInProgress =
@@ -90,9 +90,10 @@ export function replyRejectionReason(
     state === 'landing' ||
     (task.edit != null && state !== 'open') ||
     task.workspace !== null;
-  return edit !== undefined && (isInProgress || edit.step !== task.step)
-    ? `${name} is being worked on, so it cannot take edits now`
-    : null;
+  if (edit !== undefined && (isInProgress || edit.step !== task.step)) {
+    return `${name} is being worked on, so it cannot take edits now`;
+  }
+  return null;
 }
 
 /**
@@ -117,9 +118,10 @@ export function hasPendingInput(task: work.TaskRecord): boolean {
 export function withMessage<T extends work.TaskRecord>(task: T, message: work.TaskMessage): T {
   let charsLeft = KEPT_CHARS_MAX;
   const newestFirst = [message, ...(task.messages ?? []).toReversed()];
-  const kept = newestFirst.map((one) =>
-    (charsLeft -= one.text.length) >= 0 ? one : { ...one, text: '' },
-  );
+  const kept = newestFirst.map((candidate) => {
+    charsLeft -= candidate.text.length;
+    return charsLeft >= 0 ? candidate : { ...candidate, text: '' };
+  });
   return { ...task, messages: kept.toReversed() };
 }
 
@@ -132,7 +134,7 @@ export function withRepliesRead<T extends work.TaskRecord>(task: T): T {
   return {
     ...task,
     hasNewReply: false,
-    messages: task.messages.map((one) => ({ fence: task.attempts.at(-1)!.fence, ...one })),
+    messages: task.messages.map((message) => ({ fence: task.attempts.at(-1)!.fence, ...message })),
   };
 }
 
@@ -145,14 +147,10 @@ export function mayAsk(
   { spec: { questions, agents } }: work.RunRecord,
   { spec, attempts }: work.TaskRecord,
 ): boolean {
-  if (
-    questions === false ||
-    !spec.given ||
-    spec.judge.length > 0 ||
-    taskRivals(agents, spec).length > 0
-  ) {
-    return false;
-  }
+  if (questions === false || !spec.given) return false;
+  const isRankedAutomatically = spec.judge.length > 0 || taskRivals(agents, spec).length > 0;
+  if (isRankedAutomatically) return false;
+
   // If an earlier change passes the checks, the question need not stop the task. A person sees it
   // if that change is held.
   return attempts.at(-1)?.role === undefined && !attempts.some(isContender);
@@ -173,6 +171,7 @@ export function awaitsReply(
   if (!mayAsk(run, task) || failure !== '' || editedBy !== undefined || said.trim() === '') {
     return false;
   }
+
   // Interrupted attempts count as part of the one that continues them, with their edits and the
   // replies that they received.
   const beforeIndex = task.attempts
@@ -182,6 +181,7 @@ export function awaitsReply(
   const attemptNumbers = new Set<number | undefined>(
     task.attempts.slice(beforeIndex + 1).map(({ fence: attemptNumber }) => attemptNumber),
   );
+
   // In a merge, resolving every conflict in favour of the other commit changes no files. That still
   // counts as work. A merge therefore waits only if no file changed and the agent asks a question.
   if (task.merge !== undefined && taken.violations.length === 0) {
@@ -191,11 +191,9 @@ export function awaitsReply(
   if (taken.filesTotal > 0) {
     return taken.patch?.sha256 === before?.patch?.sha256 && isQuestion(said);
   }
-  return (
-    isQuestion(said) ||
-    (task.messages ?? []).some(
-      ({ from, fence: attemptNumber }) => from === 'person' && attemptNumbers.has(attemptNumber),
-    )
+  if (isQuestion(said)) return true;
+  return (task.messages ?? []).some(
+    ({ from, fence: attemptNumber }) => from === 'person' && attemptNumbers.has(attemptNumber),
   );
 }
 
@@ -206,28 +204,25 @@ export function awaitsReply(
 export function conversationText(task: work.TaskRecord): string | null {
   const { messages = [], follows } = task;
   const mergeInstructions = mergeText(task);
-  const parts = messages.flatMap((message) => {
-    const { from, by, text } = message;
-    return text === ''
-      ? []
-      : [
-          `${from === 'agent' ? 'The agent asked or answered' : `${by} wrote`}:\n${textWithImages(message)}`,
-        ];
-  });
-  if (!messages.some(({ from, text }) => from === 'person' && text !== '')) {
-    return mergeInstructions;
+  const withText = messages.filter(({ text }) => text !== '');
+  if (!withText.some(({ from }) => from === 'person')) return mergeInstructions;
+
+  let introduction = '';
+  if (mergeInstructions !== null) {
+    introduction = `${mergeInstructions}\n\n`;
+  } else if (follows !== undefined) {
+    introduction = 'A change for this task is committed, and is in your files. ';
   }
-  const introduction =
-    mergeInstructions !== null
-      ? `${mergeInstructions}\n\n`
-      : follows === undefined
-        ? ''
-        : 'A change for this task is committed, and is in your files. ';
-  return [
+
+  const parts = [
     `${introduction}The conversation about this task follows, oldest first. Act on the latest replies; where they differ from the task, they apply.`,
-    ...(task.spec.claims.length > 0 && isAmended(task) ? [MAY_LEAVE_CLAIMS] : []),
-    ...parts,
-  ].join('\n\n');
+  ];
+  if (task.spec.claims.length > 0 && isAmended(task)) parts.push(MAY_LEAVE_CLAIMS);
+  for (const message of withText) {
+    const label = message.from === 'agent' ? 'The agent asked or answered' : `${message.by} wrote`;
+    parts.push(`${label}:\n${textWithImages(message)}`);
+  }
+  return parts.join('\n\n');
 }
 
 function totalChars(messages: readonly work.TaskMessage[]): number {

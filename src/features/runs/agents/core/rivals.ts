@@ -56,28 +56,36 @@ export function chooseNextAttempt(agents: Agents, task: work.TaskRecord): Attemp
     const again = rivalAttempts(task, round, agent).findLast(hasFailed) ?? null;
     return { agent, tier: again === null ? 1 : 2, again };
   }
+
   // A retry starts from the last attempt's edits, unless `task.conflict` has those. An attempt that
   // was interrupted without any edits is skipped.
   const before =
     task.attempts.findLast(({ outcome, change }) => outcome !== 'interrupted' || change !== null) ??
     null;
-  // A change that was sent back has failed no check, so it is worth continuing however often that
-  // has happened.
-  const tier =
-    task.failures === 1 || before?.outcome === 'sent-back' ? 2 : task.failures === 0 ? 1 : 3;
+  const tier = escalationTier(task.failures, before);
+  const again = tier === 2 && before?.outcome !== 'conflict' ? before : null;
+
   // An agent with `only` set is limited to that goal's tasks, where it is one of the rivals.
   const generalAgents = agents.filter(({ only }) => only === null);
-  const again = tier === 2 && before?.outcome !== 'conflict' ? before : null;
+  const isGeneral = (agent: string): boolean => generalAgents.some(({ name }) => name === agent);
   const { agent } = task.spec;
-  if (agent !== null) {
-    return generalAgents.some(({ name }) => name === agent) ? { agent, tier, again } : null;
-  }
-  if (again !== null && generalAgents.some(({ name }) => name === again.agent)) {
-    return { agent: again.agent, tier, again };
-  }
+  if (agent !== null) return isGeneral(agent) ? { agent, tier, again } : null;
+  if (again !== null && isGeneral(again.agent)) return { agent: again.agent, tier, again };
+
   // Assign agents round-robin, and move to the next agent for a fresh start.
-  const name = generalAgents[(task.order + (tier === 3 ? 1 : 0)) % generalAgents.length]?.name;
+  const turn = tier === 3 ? task.order + 1 : task.order;
+  const name = generalAgents[turn % generalAgents.length]?.name;
   return name === undefined ? null : { agent: name, tier, again };
+}
+
+function escalationTier(
+  failures: number,
+  before: work.AttemptRecord | null,
+): AttemptChoice['tier'] {
+  // A change that was sent back has failed no check, so it is worth continuing however often that
+  // has happened.
+  if (failures === 1 || before?.outcome === 'sent-back') return 2;
+  return failures === 0 ? 1 : 3;
 }
 
 /**
@@ -92,12 +100,8 @@ export function currentRound(agents: Agents, task: work.TaskRecord): work.RivalR
 export function bestCandidate({ attempts }: work.TaskRecord): work.AttemptRecord | null {
   let best: work.AttemptRecord | null = null;
   for (const attempt of attempts) {
-    if (
-      attempt.outcome === 'candidate' &&
-      (best === null || closedFindingCount(attempt) > closedFindingCount(best))
-    ) {
-      best = attempt;
-    }
+    if (attempt.outcome !== 'candidate') continue;
+    if (best === null || closedFindingCount(attempt) > closedFindingCount(best)) best = attempt;
   }
   return best;
 }
@@ -124,17 +128,15 @@ export function rivalsToRetry(
 /** Returns the highest number of failures of any one rival in the current round. */
 export function maxRivalFailures(agents: Agents, task: work.TaskRecord): number {
   const round = currentRound(agents, task);
-  return Math.max(
-    0,
-    ...taskRivals(agents, task.spec).map(
-      (name) => rivalAttempts(task, round, name).filter(hasFailed).length,
-    ),
+  const failureCounts = taskRivals(agents, task.spec).map(
+    (name) => rivalAttempts(task, round, name).filter(hasFailed).length,
   );
+  return Math.max(0, ...failureCounts);
 }
 
 /**
  * Creates a further task for the findings that other candidates closed but the winner did not.
- * Those candidates' agents are its rivals. It starts after the winner's change has landed, and its
+ * Those candidates' agents are its rivals. It starts after the winner's change is ready, and its
  * id has a numeric suffix, such as `lint.2` after `lint`. Returns null if there are no such
  * findings.
  */
@@ -152,14 +154,16 @@ export function followUp(
     .filter(({ vet }) => vet!.closed.some((item) => !closedByWinner.has(item)))
     .map(({ agent }) => agent);
   if (rivals.length === 0) return null;
+
   const { spec } = task;
   const [, root, suffix] = /^(.*?)(?:\.(\d{1,4}))?$/s.exec(spec.id)!;
-  let n = Number(suffix ?? 1) + 1;
-  while (isIdTaken(`${root}.${n}`)) n += 1;
+  let number = Number(suffix ?? 1) + 1;
+  while (isIdTaken(`${root}.${number}`)) number += 1;
+
   // `given: false`: no person requested this task, so it does not determine the run's exit code.
   return {
     ...spec,
-    id: `${root}.${n}`,
+    id: `${root}.${number}`,
     needs: [spec.id],
     rivals: [...new Set(rivals)],
     agent: null,
@@ -174,34 +178,28 @@ export function followUp(
 export function compactAttempts(task: work.TaskRecord): work.AttemptRecord[] {
   const { attempts } = task;
   const newest = new Map(attempts.map(({ agent }, i) => [agent, i]));
-  const keepFailuresFrom =
-    attempts
-      .flatMap(({ outcome }, i) => (outcome === 'interrupted' ? [] : [i]))
-      .at(-RECORDED_IN_FULL) ?? 0;
+  // Keep the failure texts of the last attempts that were not interrupted, because the next
+  // attempt is shown them. Interrupted attempts have no such text, so they are not counted.
+  const uninterrupted = attempts.flatMap(({ outcome }, i) =>
+    outcome === 'interrupted' ? [] : [i],
+  );
+  const keepFailuresFrom = uninterrupted.at(-RECORDED_IN_FULL) ?? 0;
+
   return attempts.map((attempt, i) => {
-    if (
-      i >= attempts.length - RECORDED_IN_FULL ||
-      (task.spec.rivals.length > 0 && newest.get(attempt.agent) === i)
-    ) {
-      return attempt;
-    }
+    const isRecent = i >= attempts.length - RECORDED_IN_FULL;
+    const isNewestOfRival = task.spec.rivals.length > 0 && newest.get(attempt.agent) === i;
+    if (isRecent || isNewestOfRival) return attempt;
     if (isContender(attempt) || attempt.lane !== undefined) return attempt;
-    const vet =
-      attempt.vet === null || attempt.outcome === 'candidate'
-        ? attempt.vet
-        : { ...attempt.vet, closed: [], failure: '' };
-    // Keep the failure texts of the last attempts that were not interrupted, because the next
-    // attempt is shown them. Interrupted attempts have no such text, so they are not counted.
-    const failure = i >= keepFailuresFrom ? attempt.failure : '';
-    const clearedFields = attempt.outcome === 'candidate' ? {} : { review: [], said: '' };
-    return {
+
+    const compacted = {
       ...attempt,
-      vet,
-      failure,
+      failure: i >= keepFailuresFrom ? attempt.failure : '',
       files: [],
       violations: attempt.violations.slice(0, 3),
-      ...clearedFields,
     };
+    if (attempt.outcome === 'candidate') return compacted;
+    const vet = attempt.vet === null ? null : { ...attempt.vet, closed: [], failure: '' };
+    return { ...compacted, vet, review: [], said: '' };
   });
 }
 

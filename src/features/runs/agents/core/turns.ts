@@ -49,6 +49,7 @@ export function evidenceTurn(
     return { agent: authorName(run, task), tier: 2, again: null, role: 'reproduction' };
   }
   if (!takesTurns(run, task)) return null;
+
   const ordinary = chooseNextAttempt(agents, task);
   if (task.round != null) {
     // If the agent whose turn it is has been halted, another takes the turn.
@@ -57,16 +58,14 @@ export function evidenceTurn(
     return { agent, tier: 1, again: null, round: task.round };
   }
   if (ordinary === null || hasStartedChange(task)) return null;
+
   const { reproduce, candidates } = run.spec.evidence!;
   if (reproduce !== undefined && task.reproduction === undefined) {
     const agent = reproduce.agent ?? task.attempts.at(-1)?.agent ?? ordinary.agent;
-    return {
-      agent,
-      tier: failedReproductions(task) === 0 ? 1 : 2,
-      again: null,
-      role: 'reproduction',
-    };
+    const tier = failedReproductions(task) === 0 ? 1 : 2;
+    return { agent, tier, again: null, role: 'reproduction' };
   }
+
   if (candidates === undefined) return null;
   const round = newRound(run, agents, task);
   return { agent: round.left[0]!, tier: 1, again: null, round };
@@ -81,16 +80,16 @@ export function earlyTurnCount(run: work.RunRecord, task: work.TaskRecord): numb
     return 0;
   }
   if (task.round == null && hasStartedChange(task)) return 0;
+
   const { reproduce, candidates = 1 } = run.spec.evidence!;
-  if (
-    task.attempts.filter(({ isEarly }) => isEarly === true).length >=
-    EARLY_STARTS_MAX * candidates
-  ) {
-    return 0;
-  }
+  const earlyStarts = task.attempts.filter(({ isEarly }) => isEarly === true).length;
+  if (earlyStarts >= EARLY_STARTS_MAX * candidates) return 0;
+
   const isReproducing = reproduce !== undefined && task.reproduction === undefined;
-  const turns = (task.round?.left.length ?? candidates) - Number(!isReproducing);
-  return Math.max(0, turns - earlyAttempts(task).length);
+  const turnsLeft = task.round?.left.length ?? candidates;
+  // The attempt that the task follows takes one of the turns, unless it writes the reproduction.
+  const otherTurns = isReproducing ? turnsLeft : turnsLeft - 1;
+  return Math.max(0, otherTurns - earlyAttempts(task).length);
 }
 
 /**
@@ -103,8 +102,9 @@ export function nextCandidateAgent(
   task: work.TaskRecord,
 ): string | undefined {
   if (run.spec.evidence?.candidates === undefined) return undefined;
-  const turns = task.round?.left.slice(1) ?? newRound(run, agents, task).left;
-  return earlyAttempts(task).reduce((left, { agent }) => withoutTurn(left, agent), turns)[0];
+  let turns: readonly string[] = task.round?.left.slice(1) ?? newRound(run, agents, task).left;
+  for (const { agent } of earlyAttempts(task)) turns = withoutTurn(turns, agent);
+  return turns[0];
 }
 
 /** Returns the task's round, in which it is now the turn of this early candidate. */
@@ -164,11 +164,10 @@ export function isBackWithAuthor({ correcting, revision }: work.TaskRecord): boo
 
 /** The attempts after the latest revision of the reproduction, or all if there was none. */
 export function sinceRevision({ attempts }: work.TaskRecord): readonly work.AttemptRecord[] {
-  return attempts.slice(
-    attempts.findLastIndex(
-      ({ isRevision, outcome }) => isRevision === true && outcome === 'reproduced',
-    ) + 1,
+  const revisedAt = attempts.findLastIndex(
+    ({ isRevision, outcome }) => isRevision === true && outcome === 'reproduced',
   );
+  return attempts.slice(revisedAt + 1);
 }
 
 /** Whether the attempt was assessed with the task's reproduction before that was corrected. */
@@ -193,7 +192,7 @@ export function usableReproduction(task: work.TaskRecord): work.Reproduction | u
   return renamed === undefined ? reproduction : { ...reproduction, renamed };
 }
 
-/** A follow-up continues a task that has landed, and a person's edits need no agent. */
+/** A follow-up continues a task that is ready, and a person's edits need no agent. */
 function takesTurns(run: work.RunRecord, task: work.TaskRecord): boolean {
   return (
     isAssessed(run, task) &&
@@ -204,10 +203,8 @@ function takesTurns(run: work.RunRecord, task: work.TaskRecord): boolean {
 }
 
 function newRound(run: work.RunRecord, agents: Agents, task: work.TaskRecord): work.RivalRound {
-  const names =
-    task.spec.agent === null
-      ? agents.flatMap(({ name, only }) => (only === null ? [name] : []))
-      : [task.spec.agent];
+  const generalAgents = agents.filter(({ only }) => only === null).map(({ name }) => name);
+  const names = task.spec.agent === null ? generalAgents : [task.spec.agent];
   const left = Array.from(
     { length: run.spec.evidence!.candidates! },
     (_, turn) => names[(task.order + turn) % names.length]!,
@@ -223,9 +220,8 @@ function withoutTurn(turns: readonly string[], agent: string): readonly string[]
 /** A later run of a fleet's task may no longer have the agent that wrote the reproduction. */
 function authorName({ spec: { agents, evidence } }: work.RunRecord, task: work.TaskRecord): string {
   const { author } = task.reproduction ?? task.spec.continues!.reproduction!;
-  return agents.some(({ name }) => name === author)
-    ? author
-    : (evidence?.reproduce?.agent ?? task.attempts.at(-1)!.agent);
+  if (agents.some(({ name }) => name === author)) return author;
+  return evidence?.reproduce?.agent ?? task.attempts.at(-1)!.agent;
 }
 
 function failedReproductions(task: work.TaskRecord): number {

@@ -65,6 +65,7 @@ export function agentActivity(
     await removeTempDirectories(); // remove leftovers of a crashed attempt
     mkdirSync(temp, { mode: 0o700 }); // throws if another user has created this path
     mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
+
     // Without the full sandbox, the agent could modify the user's own repository. Any such changes
     // are reported in `touched`.
     const listRepositoryChanges =
@@ -87,16 +88,15 @@ export function agentActivity(
           io.signal,
         );
       }
+
       const result =
         payload.agent.kind === 'recorded'
           ? await applyRecording(payload, io, dependencies, join(scratch, 'tmp'))
           : await withSharedPause(payload, dependencies, (given) =>
               runAgent(payload, io, given, scratch, temp, memory),
             );
-      return {
-        ...result,
-        touched: listRepositoryChanges === null ? [] : await listRepositoryChanges(),
-      };
+      const touched = listRepositoryChanges === null ? [] : await listRepositoryChanges();
+      return { ...result, touched };
     } finally {
       await memory.close();
       await removeTempDirectories();
@@ -122,6 +122,7 @@ async function withSharedPause(
   if (before !== null && Date.now() < before.until) {
     return notStarted({ kind: before.kind, message: before.message, pausedUntil: before.until });
   }
+
   // Only an attempt that started after the failure shows that it is over. The other runs need not
   // wait for its end.
   let isProbe = before !== null;
@@ -136,12 +137,14 @@ async function withSharedPause(
       await dependencies.onUsage?.(payload, usage);
     },
   });
+
   const { provider, ended } = outcome;
   // A limit with a known reset needs no probes.
   if (provider === undefined || (provider.resetsAt ?? 0) > Date.now()) {
     if (ended !== 'signal') endPause();
     return outcome;
   }
+
   const message = dependencies.mask?.(provider.message) ?? provider.message;
   const pause = nextPause(pauses.read(agent) ?? before, { ...provider, message }, run, Date.now());
   pauses.write(agent, pause);
@@ -151,7 +154,6 @@ async function withSharedPause(
 /**
  * Runs the agent program and builds its result. If the program cannot resume its earlier
  * conversation (`session`) because that no longer exists, it is started again with a new one.
- * `over` in the result is the limit that the program exceeded.
  */
 async function runAgent(
   payload: work.AgentPayload,
@@ -173,9 +175,11 @@ async function runAgent(
     images,
     modelSession,
   });
+
   const session = agent.resume.length === 0 ? null : payload.session;
   const before = readdirSync(payload.workspace);
   const firstLaunch = launch(session !== null);
+
   const { knownLimits } = dependencies;
   const resetsAt =
     knownLimits === undefined ? null : await knownReset(knownLimits, firstLaunch, Date.now());
@@ -196,7 +200,7 @@ async function runAgent(
   }
 
   await removeAgentFiles(payload.workspace, before, preset);
-  const { result, usage, decisions, looped, over } = outcome;
+  const { result } = outcome;
   if (result.ended === 'not-started') {
     const hint = preset === undefined ? '' : `; install it: ${preset.install}`;
     throw new ActivityError(`agent ${agent.name} did not start: ${result.error}${hint}`, {
@@ -204,57 +208,62 @@ async function runAgent(
     });
   }
   const output = await io.blobs.put(Buffer.concat([result.stdout, result.stderr]));
+
   const error = result.ended === 'exit' ? findAgentError(agent, outcome) : null;
-  // Where a person is watching, an unreachable endpoint is more likely a wrong address, which
-  // should fail soon.
-  const unreachable =
-    error !== null && dependencies.pauses?.(payload.run) != null
-      ? classifyUnreachable(error)
-      : null;
-  const provider =
-    error === null ? null : (classifyWithRemedy(error, payload, firstLaunch.env) ?? unreachable);
+  let provider: work.ProviderRefusal | null = null;
+  if (error !== null) {
+    // Where a person is watching, an unreachable endpoint is more likely a wrong address, which
+    // should fail soon.
+    const waitsForProvider = dependencies.pauses?.(payload.run) != null;
+    provider = classifyWithRemedy(error, payload, firstLaunch.env);
+    if (waitsForProvider) provider ??= classifyUnreachable(error);
+  }
   if (knownLimits !== undefined && provider?.resetsAt !== undefined) {
     await shareReset(knownLimits, firstLaunch, provider.resetsAt, Date.now());
   }
+
+  let ended: AgentOutcome['ended'] = result.ended === 'cancelled' ? 'signal' : result.ended;
+  if (outcome.over !== null) ended = 'over-limit';
+  else if (outcome.looped) ended = 'loop';
+  const described = describeOutcome(payload, outcome, { ended, output, error }, dependencies.mask);
+  return provider === null ? described : { ...described, provider };
+}
+
+/** Builds the result of a program that ran. It is stored, so an unset field is left out. */
+function describeOutcome(
+  payload: work.AgentPayload,
+  { result, usage, decisions, over }: AgentProcessOutcome,
+  { ended, output, error }: Pick<AgentOutcome, 'ended' | 'output'> & { error: AgentError | null },
+  mask: AgentActivityDependencies['mask'],
+): AgentOutcome {
+  const { tokens, cachedTokens, priceNote, model } = usage;
+
   // A command's output is its message.
-  const isPlain = agent.usage === 'none';
+  const isPlain = payload.agent.usage === 'none';
   const printed = result.stdout.toString('utf8');
   const stdout = isPlain ? decisions.finish(decisions.read(printed)) : withoutBlocks(printed);
   const message = decisions.finish(usage.said);
+  const finalMessage = isPlain ? plainText(Buffer.from(stdout)) : message;
   const saidMax = payload.isAnswering ? TAIL_MAX : FINAL_MESSAGE_MAX;
-  const said = lastChars(
-    messageTail(isPlain ? plainText(Buffer.from(stdout)) : message, saidMax),
-    saidMax,
-  );
+  const said = lastChars(messageTail(finalMessage, saidMax), saidMax);
+
   return {
     exitCode: result.exitCode,
-    ended:
-      over !== null
-        ? 'over-limit'
-        : looped
-          ? 'loop'
-          : result.ended === 'cancelled'
-            ? 'signal'
-            : result.ended,
-    ...(over === null ? {} : { over }),
+    ended,
+    ...(over !== null && { over }),
     durationMs: result.durationMs,
     cost: usage.cost,
     ...(usage.isEstimate && { isEstimate: true }),
-    ...(usage.priceNote !== undefined && { priceNote: usage.priceNote }),
-    tokens: usage.tokens,
-    ...(usage.tokens === null || usage.cachedTokens === undefined
-      ? {}
-      : { cachedTokens: usage.cachedTokens }),
+    ...(priceNote !== undefined && { priceNote }),
+    tokens,
+    ...(tokens !== null && cachedTokens !== undefined && { cachedTokens }),
     session: usage.session,
-    ...(usage.model !== undefined && { model: usage.model }),
+    ...(model !== undefined && { model }),
     tail: outputTail(result, stdout, isPlain ? '' : message, error),
     output,
-    ...(said === '' ? {} : { said }),
-    ...(payload.role === undefined ? { decisionRecord: decisions.record(dependencies.mask) } : {}),
-    ...(error === null
-      ? {}
-      : { cause: oneLine(error.message + stateHint(error.message, payload)) }),
-    ...(provider === null ? {} : { provider }),
+    ...(said !== '' && { said }),
+    ...(payload.role === undefined && { decisionRecord: decisions.record(mask) }),
+    ...(error !== null && { cause: oneLine(error.message + stateHint(error.message, payload)) }),
   };
 }
 
@@ -291,17 +300,20 @@ function findAgentError(
 ): AgentError | null {
   const { exitsZeroOnError, exitError } = outputTraits(format);
   if (exitCode === 0) return exitsZeroOnError ? error : null;
+
   const lines = plainText(stderr).split('\n');
   const fromExitCode = exitError?.(exitCode, error, lines) ?? null;
   if (fromExitCode !== null) return fromExitCode;
-  const errorLine =
-    format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
-  const line = errorLine ?? failureLine(lines.join('\n'));
-  const isLogin = format !== 'none' && lines.some((each) => NOT_LOGGED_IN.test(each));
-  if (error === null && isLogin) {
-    return { message: lines.find((each) => NOT_LOGGED_IN.test(each))!, kind: 'login' };
+  if (error !== null) return error;
+
+  if (format !== 'none') {
+    const loginLine = lines.find((line) => NOT_LOGGED_IN.test(line));
+    if (loginLine !== undefined) return { message: loginLine, kind: 'login' };
+    const errorLine = lines.findLast((line) => /^(?:error|fatal)\b/i.test(line));
+    if (errorLine !== undefined) return { message: errorLine, isOwn: true };
   }
-  return error ?? (line === null ? null : { message: line, isOwn: true });
+  const message = failureLine(lines.join('\n'));
+  return message === null ? null : { message, isOwn: true };
 }
 
 /**
@@ -312,9 +324,8 @@ function findAgentError(
 function stateHint(message: string, { agent, sandbox }: work.AgentPayload): string {
   const isRefused =
     /EROFS|read-only file system/i.test(message) && sandbox === 'full' && agent.kind !== 'model';
-  return isRefused
-    ? ' (if the agent keeps its state there, list the folder under its state: key in skein.yaml)'
-    : '';
+  if (!isRefused) return '';
+  return ' (if the agent keeps its state there, list the folder under its state: key in skein.yaml)';
 }
 
 /** Classifies the error, and appends a suggested fix if it is a login error. */
@@ -326,9 +337,8 @@ function classifyWithRemedy(
   const refusal = classifyProviderError(error);
   if (refusal?.kind !== 'login') return refusal;
   const remedy = loginRemedy(error, payload, env);
-  return remedy === null
-    ? refusal
-    : { ...refusal, message: oneLine(`${refusal.message.slice(0, 280)} (${remedy})`) };
+  if (remedy === null) return refusal;
+  return { ...refusal, message: oneLine(`${refusal.message.slice(0, 280)} (${remedy})`) };
 }
 
 /**
@@ -344,21 +354,21 @@ function loginRemedy(
   if (variable !== undefined && !agent.passEnv.includes(variable)) {
     return `pass it with --pass-env ${variable}`;
   }
+
   const preset = presetForAgent(agent);
   if (preset === undefined || sandbox !== 'full') return null;
-  if (
-    preset.hiddenLoginRemedy !== undefined &&
-    process.platform === 'linux' &&
-    preset.keys.every((key) => (env[key] ?? '') === '')
-  ) {
+  const hasNoKey = preset.keys.every((key) => (env[key] ?? '') === '');
+  if (preset.hiddenLoginRemedy !== undefined && process.platform === 'linux' && hasNoKey) {
     return preset.hiddenLoginRemedy;
   }
+
   const cloud = selectedCloud(preset, env);
   // The program's own settings can select a cloud too.
   const folders =
     cloud === null && isCloudLogin === true ? cloudFolders(message) : [cloud?.folder ?? []].flat();
   if (folders.length === 0) return null;
-  return `the sandbox hides ${folders.length === 1 ? folders[0] : 'cloud credentials'} without --sandbox-read ${folders.join(' or ')}`;
+  const hidden = folders.length === 1 ? folders[0] : 'cloud credentials';
+  return `the sandbox hides ${hidden} without --sandbox-read ${folders.join(' or ')}`;
 }
 
 /**
@@ -373,11 +383,10 @@ async function applyRecording(
   temp: string,
 ): Promise<AgentOutcome> {
   const directory = payload.agent.argv[1] ?? '';
-  const rework = payload.isRevision ? '.revision' : payload.isCorrection ? '.correction' : null;
-  const suffix = rework ?? (payload.role === 'reproduction' ? '.reproduction' : '');
-  const name = payload.task.id.replaceAll(/[^\w.-]/g, '-') + suffix;
+  const name = payload.task.id.replaceAll(/[^\w.-]/g, '-') + recordingSuffix(payload);
   const attempt = payload.failures.length + 1;
   const noUsage = { cost: 0, tokens: null, session: null } as const;
+
   for (const file of [`${name}.${attempt}.patch`, `${name}.patch`]) {
     const path = join(directory, file);
     if ((await stat(path).catch(() => null))?.isFile() !== true) continue;
@@ -396,6 +405,7 @@ async function applyRecording(
     if (result.ended === 'not-started') {
       throw new ActivityError(`git did not start: ${result.error}`, { retryable: false });
     }
+
     const said = result.stderr.toString('utf8').trim();
     const tail =
       result.exitCode === 0
@@ -411,16 +421,24 @@ async function applyRecording(
       output: null,
     };
   }
+
   const tail = `no recording for task ${payload.task.id}: ${directory} has neither ${name}.${attempt}.patch nor ${name}.patch`;
   // An author need not correct anything.
+  const isOptional = payload.isRevision || payload.isCorrection;
   return {
     ...noUsage,
-    exitCode: rework === null ? 1 : 0,
+    exitCode: isOptional ? 0 : 1,
     ended: 'exit',
     durationMs: 0,
     tail,
     output: null,
   };
+}
+
+function recordingSuffix({ role, isRevision, isCorrection }: work.AgentPayload): string {
+  if (isRevision) return '.revision';
+  if (isCorrection) return '.correction';
+  return role === 'reproduction' ? '.reproduction' : '';
 }
 
 /**
@@ -431,9 +449,8 @@ async function applyRecording(
 function sessionIsGone({ result, usage }: AgentProcessOutcome, preset: Preset): boolean {
   if (result.ended !== 'exit' || result.exitCode === 0 || preset.resumeLost === '') return false;
   if ((usage.cost ?? 0) > 0 || (usage.tokens ?? 0) > 0) return false;
-  return `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.includes(
-    preset.resumeLost,
-  );
+  const printed = `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`;
+  return printed.includes(preset.resumeLost);
 }
 
 /**

@@ -42,7 +42,12 @@ import { pictureInstructions } from './picture-prompt.ts';
 import { withRunnableChecks } from './runnable-checks.ts';
 import { reproductionPrompt } from './reproduction-prompt.ts';
 import { interactiveCommand, presetCommand } from './presets/preset-command.ts';
-import { presetForAgent, presetInShellCommand, PRESETS } from './presets/preset-table.ts';
+import {
+  type Preset,
+  presetForAgent,
+  presetInShellCommand,
+  PRESETS,
+} from './presets/preset-table.ts';
 import { resolveStatePath, preparePrivateState, prepareState } from './state-folders.ts';
 import { findUndeclaredLogins } from './undeclared-logins.ts';
 import type { Launch } from './prepared-launch.ts';
@@ -71,12 +76,12 @@ export async function prepareLaunch(
   dependencies: AgentActivityDependencies,
   { scratch, temp, memory, images, modelSession }: AttemptResources,
 ): Promise<(isResuming: boolean) => Launch> {
-  const { agent, task, workspace } = payload;
+  const { agent, workspace } = payload;
   const preset = presetForAgent(agent) ?? presetInShellCommand(agent);
+
   // The copies are in the temporary directory, whose path is the same in a resumed session.
   const attachments = join(temp, 'attachments');
-  const readFlag = agent.kind === 'preset' ? preset?.readFlag : undefined;
-  const ability = agent.kind === 'model' ? 'text' : readFlag === undefined ? 'any' : 'inline';
+  const ability = attachmentAbility(agent, preset);
   const attached = await copyAttachments(payload.attachments, attachments, ability, images);
   const fullValues = commandValues(
     withRunnableChecks(payload),
@@ -88,34 +93,7 @@ export async function prepareLaunch(
   );
   const values = spillLongValues(fullValues);
   const taskFile = join(scratch, 'task.json');
-  const { id, title, text, plan, claims, checks, goal, input, directory, startedIn } = task;
-  const probeOutputDirectory = dependencies.shared?.(payload.run) ?? null;
-  writeFileSync(
-    taskFile,
-    JSON.stringify(
-      {
-        id,
-        title,
-        text,
-        plan,
-        claims,
-        checks,
-        goal,
-        input,
-        directory,
-        startedIn,
-        shared: probeOutputDirectory,
-        failures: payload.failures,
-        conversation: payload.conversation,
-        ...(memory.memories.length === 0 ? {} : { memories: memory.memories }),
-        ...payload.dependencies,
-        earlierAttempts: payload.earlier?.attempts,
-        earlierAttemptsOmitted: payload.earlier?.omitted,
-      },
-      null,
-      2,
-    ),
-  );
+  writeFileSync(taskFile, taskFileText(payload, dependencies, memory));
 
   const settings = agent.network ? settingNames(preset, process.env) : [];
   const baseEnv = await dependencies.environment(
@@ -125,78 +103,50 @@ export async function prepareLaunch(
   const state = await prepareState(preset, baseEnv, payload);
   // The conversation of a reproduction's author contains the tests, and the fixing agent can read
   // the program's state folder.
-  const privateState =
-    payload.role === 'reproduction' && payload.sandbox === 'full'
-      ? dependencies.privateState?.(payload)
-      : undefined;
-  const privateFolders =
-    privateState === undefined || preset === undefined
-      ? []
-      : await preparePrivateState(preset, baseEnv, privateState);
-  // The memory tools are offered through an MCP server. Claude Code refuses to start with
-  // additional MCP servers if an administrator manages its server list. The MCP configuration is
-  // therefore left out if one of the `managedSettings` files exists.
-  const { SKEIN_MCP_CONFIG: _config, ...withoutConfig } = memory.env;
-  const memoryEnv =
-    preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
-  const attemptEnv = {
+  const needsPrivateState = payload.role === 'reproduction' && payload.sandbox === 'full';
+  const privateState = needsPrivateState ? dependencies.privateState?.(payload) : undefined;
+  let privateFolders: string[] = [];
+  if (privateState !== undefined && preset !== undefined) {
+    privateFolders = await preparePrivateState(preset, baseEnv, privateState);
+  }
+
+  const env: Record<string, string> = {
+    ...baseEnv,
+    ...presetDirectories(temp, join(scratch, 'tmp', 'cache')),
+    ...state.env,
+    ...memoryVariables(memory, preset),
     TMPDIR: temp,
     TMP: temp,
     TEMP: temp,
     SKEIN_TASK_FILE: taskFile,
     SKEIN_WORKSPACE: workspace,
   };
-  const attachmentsEnv: Record<string, string> =
-    attached.paths.length === 0 ? {} : { SKEIN_ATTACHMENTS: attachments };
-  const env = {
-    ...baseEnv,
-    ...presetDirectories(temp, join(scratch, 'tmp', 'cache')),
-    ...state.env,
-    ...memoryEnv,
-    ...attemptEnv,
-    ...attachmentsEnv,
-  };
+  if (attached.paths.length > 0) env['SKEIN_ATTACHMENTS'] = attachments;
+
   const hidden = payload.sandbox === 'full' ? ((await dependencies.hidden?.()) ?? []) : [];
-  const readable = [
-    ...(hidden.length === 0 ? [] : [dirname(workspace)]),
-    ...(agent.kind === 'model'
-      ? installationPaths()
-      : agent.kind === 'acp'
-        ? acpReadablePaths(agent.argv)
-        : []),
-    ...(preset?.readable ?? []).map((path) => resolveStatePath({ paths: [path] }, baseEnv)),
-  ];
-  // Gemini CLI gets the memory server as an extension: a file in its state folder that only this
-  // sandbox sees.
-  const mcpCommand = agent.kind === 'preset' ? memory.env['SKEIN_MCP_COMMAND'] : undefined;
-  const extension =
-    mcpCommand === undefined || preset?.mcpExtension === undefined
-      ? {}
-      : {
-          privateFile: {
-            path: join(resolveStatePath(preset.state[0]!, env), preset.mcpExtension),
-            text: mcpExtensionText(mcpCommand),
-          },
-        };
+  const readable = programPaths(agent, preset, baseEnv);
+  if (hidden.length > 0) readable.unshift(dirname(workspace));
+  const ports: number[] = [];
+  if (agent.network) {
+    ports.push(...modelServerPorts(agent, preset, baseEnv, payload.repository));
+    ports.push(...localRegistryPorts(baseEnv, payload.repository));
+  }
   const sandbox: Sandbox = {
     mode: payload.sandbox,
     writable: [workspace, scratch, temp, ...state.writable],
     network: agent.network,
-    ports: agent.network
-      ? [
-          ...modelServerPorts(agent, preset, baseEnv, payload.repository),
-          ...localRegistryPorts(baseEnv, payload.repository),
-        ]
-      : [],
-    ...(readable.length === 0 ? {} : { readable }),
-    ...(hidden.length === 0 ? {} : { hidden }),
+    ports,
+    readable: readable.length === 0 ? undefined : readable,
+    hidden: hidden.length === 0 ? undefined : hidden,
     // Paths inside `writable` whose changes the full sandbox discards.
     preserved: state.preserved,
-    ...(privateState === undefined ? {} : { privateState }),
-    ...extension,
+    privateState,
+    privateFile: agent.kind === 'preset' ? memoryExtension(memory, preset, env) : undefined,
     home: baseEnv.HOME ?? homedir(),
   };
+
   const briefing = (await dependencies.briefing?.(payload)) ?? { prefix: '', delta: '' };
+
   // No preset says where this program keeps its login, so look for login files that it may need to
   // refresh.
   const mayHaveUnknownLogin =
@@ -208,6 +158,7 @@ export async function prepareLaunch(
     ...state.logins,
     ...loginFolders.flatMap(({ path, files }) => files.map((file) => join(path, file))),
   ];
+
   const account = {
     settings: [
       ...agent.argv,
@@ -215,13 +166,11 @@ export async function prepareLaunch(
     ],
     hasVariables: agent.passEnv.some((name) => (baseEnv[name] ?? '') !== ''),
   };
-  const journal =
-    preset?.journal === undefined
-      ? null
-      : {
-          folders: [...privateFolders, resolveStatePath(preset.state[0]!, env)],
-          pattern: preset.journal,
-        };
+  let journal: Launch['journal'] = null;
+  if (preset?.journal !== undefined) {
+    const folders = [...privateFolders, resolveStatePath(preset.state[0]!, env)];
+    journal = { folders, pattern: preset.journal };
+  }
   const common = {
     env,
     sandbox,
@@ -234,18 +183,13 @@ export async function prepareLaunch(
 
   return (isResuming) => {
     if (dependencies.interactive !== undefined) {
-      const argv =
-        agent.kind === 'preset' && preset !== undefined
-          ? interactiveCommand(preset, agent, payload.sandbox)
-          : agent.argv;
-      const session = argv.some((word) => word.includes('{session}'))
-        ? { session: randomUUID() }
-        : {};
-      return dependencies.interactive(
-        { ...common, ...session, argv: expandCommand(argv, { ...values, ...session }) },
-        payload,
-      );
+      const isPreset = agent.kind === 'preset' && preset !== undefined;
+      const command = isPreset ? interactiveCommand(preset, agent, payload.sandbox) : agent.argv;
+      const session = command.some((word) => word.includes('{session}')) ? randomUUID() : undefined;
+      const argv = expandCommand(command, { ...values, session: session ?? values.session });
+      return dependencies.interactive({ ...common, session, argv }, payload);
     }
+
     if (agent.kind === 'model') {
       const session =
         modelSession &&
@@ -255,9 +199,10 @@ export async function prepareLaunch(
         ...common,
         argv: modelAgentCommand(agent.argv),
         ...stdinAndEnv,
-        ...(modelSession && { session: modelSession.id }),
+        session: modelSession?.id,
       };
     }
+
     if (agent.kind === 'acp') {
       return {
         ...common,
@@ -265,15 +210,16 @@ export async function prepareLaunch(
         stdin: serializeAcpJob(payload, fullValues.prompt),
       };
     }
+
     // The user's own command also gets the placeholder values as environment variables. A preset,
     // below, gets them only as arguments.
     if (agent.kind !== 'preset' || preset === undefined) {
       const argv = expandCommand(isResuming ? withResume(agent) : agent.argv, values);
       return { ...common, argv, env: { ...env, ...commandVariables(values) } };
     }
-    const promptArguments = fitsArgument(fullValues.prompt)
-      ? preset.message
-      : (preset.longMessage ?? []);
+
+    const { message, longMessage = [] } = preset;
+    const promptArguments = fitsArgument(fullValues.prompt) ? message : longMessage;
     const session = isResuming || preset.newSession === undefined ? values.session : randomUUID();
     const command = presetCommand(preset, agent, {
       message: promptArguments,
@@ -281,25 +227,101 @@ export async function prepareLaunch(
       isResuming,
       isRepository: existsSync(join(workspace, '.git')),
       usd: values.usd,
-      // A program with a `fileFlag` cannot open files itself, so name the claimed files that exist.
-      files:
-        preset.fileFlag === undefined
-          ? []
-          : claimsFromStart(payload).filter((_, i) => isFileIn(workspace, claims[i]!)),
+      // A program with a `fileFlag` cannot open files itself.
+      files: preset.fileFlag === undefined ? [] : existingClaimedFiles(payload),
       attachments: attached.paths,
       env,
     });
     const presetEnv = { ...command.env, ...env };
+    const hasPromptPlaceholder = promptArguments.some((word) => word.includes('{'));
     return {
       ...common,
       argv: expandCommand(command.argv, { ...values, session }),
       env: preset.countableEnvironment?.(presetEnv) ?? presetEnv,
-      // If no argument has a placeholder for the prompt, the program reads the prompt from stdin.
-      ...(promptArguments.some((word) => word.includes('{')) ? {} : { stdin: fullValues.prompt }),
-      ...(preset.newSession === undefined ? {} : { session }),
+      stdin: hasPromptPlaceholder ? undefined : fullValues.prompt,
+      session: preset.newSession === undefined ? undefined : session,
       stopSignal: preset.stopSignal,
     };
   };
+}
+
+function attachmentAbility(
+  { kind }: work.AgentSpec,
+  preset: Preset | undefined,
+): 'text' | 'inline' | 'any' {
+  if (kind === 'model') return 'text';
+  return kind === 'preset' && preset?.readFlag !== undefined ? 'inline' : 'any';
+}
+
+function taskFileText(
+  payload: work.AgentPayload,
+  dependencies: AgentActivityDependencies,
+  { memories }: MemoryAccess,
+): string {
+  const { id, title, text, plan, claims, checks, goal, input, directory, startedIn } = payload.task;
+  const probeOutputDirectory = dependencies.shared?.(payload.run) ?? null;
+  const description = {
+    id,
+    title,
+    text,
+    plan,
+    claims,
+    checks,
+    goal,
+    input,
+    directory,
+    startedIn,
+    shared: probeOutputDirectory,
+    failures: payload.failures,
+    conversation: payload.conversation,
+    memories: memories.length === 0 ? undefined : memories,
+    ...payload.dependencies,
+    earlierAttempts: payload.earlier?.attempts,
+    earlierAttemptsOmitted: payload.earlier?.omitted,
+  };
+  return JSON.stringify(description, null, 2);
+}
+
+/**
+ * The memory tools are offered through an MCP server. Claude Code refuses to start with additional
+ * MCP servers if an administrator manages its server list. The MCP configuration is therefore left
+ * out if one of the `managedSettings` files exists.
+ */
+function memoryVariables(memory: MemoryAccess, preset: Preset | undefined): Launch['env'] {
+  const isManaged = preset?.managedSettings?.some((path) => existsSync(path)) === true;
+  if (!isManaged) return memory.env;
+  const { SKEIN_MCP_CONFIG: _config, ...withoutConfig } = memory.env;
+  return withoutConfig;
+}
+
+/**
+ * Gemini CLI gets the memory server as an extension: a file in its state folder that only this
+ * sandbox sees.
+ */
+function memoryExtension(
+  memory: MemoryAccess,
+  preset: Preset | undefined,
+  env: Launch['env'],
+): Sandbox['privateFile'] {
+  const mcpCommand = memory.env['SKEIN_MCP_COMMAND'];
+  if (mcpCommand === undefined || preset?.mcpExtension === undefined) return undefined;
+  return {
+    path: join(resolveStatePath(preset.state[0]!, env), preset.mcpExtension),
+    text: mcpExtensionText(mcpCommand),
+  };
+}
+
+/** Returns the paths that the sandbox must leave visible for the agent's program to start. */
+function programPaths(
+  { kind, argv }: work.AgentSpec,
+  preset: Preset | undefined,
+  env: Launch['env'],
+): string[] {
+  const paths: string[] = [];
+  if (kind === 'model') paths.push(...installationPaths());
+  if (kind === 'acp') paths.push(...acpReadablePaths(argv));
+  for (const path of preset?.readable ?? []) paths.push(resolveStatePath({ paths: [path] }, env));
+  return paths;
 }
 
 /**
@@ -314,33 +336,28 @@ function commandValues(
   attachments: string,
   pictures: string,
 ): CommandValues {
-  const { task, budget } = payload;
-  const failure = payload.isCorrection
-    ? payload.failures.join('\n\n')
-    : failureText(payload.failures);
+  const { task, budget, failures, role } = payload;
+  const failure = payload.isCorrection ? failures.join('\n\n') : failureText(failures);
+
   // An agent with a role gets its instructions in place of the task too, because its command may
   // pass only `{task}`.
-  const rolePrompt =
-    payload.role === 'reviewer'
-      ? task.text
-      : payload.role === undefined
-        ? null
-        : reproductionPrompt(payload, failure);
+  let rolePrompt: string | null = null;
+  if (role === 'reviewer') rolePrompt = task.text;
+  else if (role !== undefined) rolePrompt = reproductionPrompt(payload, failure);
+
   const conversationText = payload.conversation === undefined ? '' : `\n\n${payload.conversation}`;
   const instructions = (): string =>
     dependencies.prompt?.(task, failure) ?? promptText(task, failure, payload);
   // A reviewer's prompt must end with the required verdict format, so the memories and attachments
   // go first.
-  const withContext = (text: string, ...context: string[]): string =>
-    (rolePrompt === null ? [text, ...context] : [...context, text])
-      .filter((part) => part !== '')
-      .join('\n\n') + conversationText;
+  const withContext = (text: string, ...context: string[]): string => {
+    const parts = rolePrompt === null ? [text, ...context] : [...context, text];
+    return parts.filter((part) => part !== '').join('\n\n') + conversationText;
+  };
+
   return {
     task: withContext(rolePrompt ?? taskText(task), planText(task), attachments),
-    files:
-      payload.role === 'reproduction'
-        ? ''
-        : filesText({ ...task, claims: claimsFromStart(payload) }),
+    files: role === 'reproduction' ? '' : filesText({ ...task, claims: claimsFromStart(payload) }),
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',
@@ -372,16 +389,15 @@ function presetDirectories(temp: string, cache: string): Record<string, string> 
  * names the file.
  */
 function spillLongValues(values: CommandValues): CommandValues {
-  const fitted = (['task', 'files', 'prompt'] as const).map((name) => {
-    if (fitsArgument(values[name])) return [name, values[name]];
+  const fitted = { ...values };
+  for (const name of ['task', 'files', 'prompt'] as const) {
+    if (fitsArgument(values[name])) continue;
     const path = join(values.scratch, `${name}.md`);
     writeFileSync(path, values[name]);
-    return [
-      name,
-      `This text is too long for a command line. Read all of it in the file ${path} and follow it.`,
-    ];
-  });
-  return { ...values, ...(Object.fromEntries(fitted) as Partial<CommandValues>) };
+    fitted[name] =
+      `This text is too long for a command line. Read all of it in the file ${path} and follow it.`;
+  }
+  return fitted;
 }
 
 /**
@@ -393,6 +409,12 @@ function withResume({ argv, resume }: work.AgentSpec): string[] {
     (argument) => argument.includes('{prompt}') || argument.includes('{task}'),
   );
   return argv.toSpliced(at < 0 ? argv.length : at, 0, ...resume);
+}
+
+/** Returns the claims that name an existing file, relative to the start directory. */
+function existingClaimedFiles(payload: work.AgentPayload): string[] {
+  const { workspace, task } = payload;
+  return claimsFromStart(payload).filter((_, i) => isFileIn(workspace, task.claims[i]!));
 }
 
 function isFileIn(workspace: string, claim: string): boolean {
@@ -446,23 +468,23 @@ function modelInput(
   const ownChecks =
     role === 'reproduction' ? [] : task.checks.map((command) => ({ command, directory: '' }));
   const prompt = delta === '' ? taskPrompt : `${taskPrompt}\n\n${delta}`;
+
   // `skein models serve` uses these headers to divide its KV cache among clients.
-  const headers = {
-    'x-skein-client': encodeURIComponent(agent.name),
-    ...(task.critical === true ? { 'x-skein-bid': CRITICAL_BID } : {}),
-  };
+  const headers: Record<string, string> = { 'x-skein-client': encodeURIComponent(agent.name) };
+  if (task.critical === true) headers['x-skein-bid'] = CRITICAL_BID;
+
   const job: ModelJob = {
     prompt,
     prefix,
     headers,
     key,
     budget,
-    ...(agent.attemptPrice === null && { pricing: agentPricing(agent, env) }),
+    pricing: agent.attemptPrice === null ? agentPricing(agent, env) : undefined,
     timeoutMs: agent.timeout,
     checks: [...checks, ...ownChecks],
     checksOmitted,
     project: repository,
-    ...(session && { session }),
+    session: session ?? undefined,
   };
   return { env, stdin: JSON.stringify(job) };
 }

@@ -75,11 +75,9 @@ export async function runMonitored(
       programLock,
       ...shared,
     }));
-    const sandbox = {
-      ...launch.sandbox,
-      ...(gatedLogins.length === 0 ? {} : { gatedLogins }),
-      ...(loginOverlays === null ? {} : { caches: loginOverlays.caches }),
-    };
+    let { sandbox } = launch;
+    if (gatedLogins.length > 0) sandbox = { ...sandbox, gatedLogins };
+    if (loginOverlays !== null) sandbox = { ...sandbox, caches: loginOverlays.caches };
     return await monitor({ ...launch, sandbox }, payload, io, dependencies, refreshLock);
   } finally {
     loginOverlays?.close();
@@ -111,14 +109,15 @@ async function monitor(
   const logged = new CallTally(pricing);
   const usage = (hasSucceeded = false): PricedUsage =>
     priceUsage(payload.agent, reader.usage(), logged.totals, hasSucceeded);
+
   const detector = dependencies.loop();
   const attemptMeter = dependencies.meter?.(payload, () => checkUsage());
   const stop = new AbortController();
   const limitStop = new LimitStop(payload, stop);
   let looped = false;
-  let loopCheckBudget = LOOP_CHECK_BURST;
-  let lastRefillAt = performance.now();
+  const takeLoopCheck = loopCheckLimiter();
   const reports = new UsageReports(async (used) => dependencies.onUsage?.(payload, used));
+
   // Reports the usage so far, and stops the agent if it is over a limit.
   const checkUsage = (): void => {
     if (payload.agent.usage === 'none') return;
@@ -129,15 +128,9 @@ async function monitor(
     reports.update(used);
     limitStop.onUsage(used, attemptMeter?.at(used) ?? null);
   };
+
   const checkAction = (line: string): void => {
-    const now = performance.now();
-    loopCheckBudget = Math.min(
-      LOOP_CHECK_BURST,
-      loopCheckBudget + (now - lastRefillAt) * LOOP_CHECKS_PER_MS,
-    );
-    lastRefillAt = now;
-    if (stop.signal.aborted || loopCheckBudget < 1) return;
-    loopCheckBudget -= 1;
+    if (stop.signal.aborted || !takeLoopCheck()) return;
     // The tool call or other action in this line, in a form in which repeats compare equal.
     const action = reader.trajectory(line);
     if (action === null) return;
@@ -145,39 +138,43 @@ async function monitor(
     looped = detector.feed(action);
     if (looped) stop.abort();
   };
+
   const lines = lineSplitter((line) => {
     reader.feed(line);
     checkAction(line);
     checkUsage();
   });
   const timeoutMs = Math.min(payload.agent.timeout, attemptMeter?.time?.leftMs ?? Infinity);
+
   const ended = new AbortController();
-  const journalPolling =
-    journal === null || journalReader === null
-      ? null
-      : followJournal({
-          ...journal,
-          // The ACP client appends the session's cost.
-          session: () => reader.usage().session?.replace(/@\d+$/, '') ?? null,
-          reader: () => journalReader(logged, startedAt),
-          onRead: checkUsage,
-          ended: ended.signal,
-        }).catch(() => {}); // on failure, fall back to the token counts from stdout
+  let journalPolling: Promise<void> | null = null;
+  if (journal !== null && journalReader !== null) {
+    journalPolling = followJournal({
+      ...journal,
+      // The ACP client appends the session's cost.
+      session: () => reader.usage().session?.replace(/@\d+$/, '') ?? null,
+      reader: () => journalReader(logged, startedAt),
+      onRead: checkUsage,
+      ended: ended.signal,
+    }).catch(() => {}); // on failure, fall back to the token counts from stdout
+  }
+
   const running = io.exec(argv, {
     cwd: enterDirectory(payload),
     env,
     timeoutMs,
     keepBytes: KEEP_BYTES,
     outputBytesMax: OUTPUT_BYTES_MAX,
-    ...(attemptMeter === undefined ? {} : { accounts: attemptMeter.accounts }),
+    accounts: attemptMeter?.accounts,
     sandbox,
-    ...(stopSignal === undefined ? {} : { stopSignal }),
+    stopSignal,
     // Makes a kill wait briefly for a login refresh in progress. `turn` is the path of the lock.
-    ...(refreshLock === null ? {} : { refresh: { turn: refreshLock.path, files: logins } }),
-    ...(stdin === undefined ? {} : { stdin }),
+    refresh: refreshLock === null ? undefined : { turn: refreshLock.path, files: logins },
+    stdin,
     signal: AbortSignal.any([deferAbortUntilRefreshed(io.signal, refreshLock), stop.signal]),
     onStdout: (chunk) => lines.push(chunk),
   });
+
   let isInterrupted = true;
   let result: ExecResult;
   try {
@@ -191,18 +188,31 @@ async function monitor(
     await reports.close(isInterrupted);
     attemptMeter?.end();
   }
+
   const over = limitStop.endedBy(result, usage());
   // A timeout counts as an exceeded limit only if it came from the agent's total wall time, not
   // from the attempt's own timeout.
-  const timeViolation =
-    result.ended === 'timed-out' && timeoutMs < payload.agent.timeout
-      ? attemptMeter?.time?.over
-      : undefined;
+  const isOutOfWallTime = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout;
+  const timeViolation = isOutOfWallTime ? attemptMeter?.time?.over : undefined;
   return {
     result,
     usage: usage(result.ended === 'exit' && result.exitCode === 0),
     decisions: reader.decisions,
     looped,
     over: over ?? result.over ?? timeViolation ?? null,
+  };
+}
+
+/** Returns a function that takes a token for a loop check, or returns false if none is left. */
+function loopCheckLimiter(): () => boolean {
+  let tokens = LOOP_CHECK_BURST;
+  let lastRefillAt = performance.now();
+  return () => {
+    const now = performance.now();
+    tokens = Math.min(LOOP_CHECK_BURST, tokens + (now - lastRefillAt) * LOOP_CHECKS_PER_MS);
+    lastRefillAt = now;
+    if (tokens < 1) return false;
+    tokens -= 1;
+    return true;
   };
 }

@@ -25,10 +25,10 @@ const UNTRUSTED: ReadonlySet<string> = new Set(['task', 'files', 'failure', 'pro
  * gets a leading space, or `./` for `{files}`.
  */
 export function shellLine(line: string, startsWithDash: ReadonlySet<string> = new Set()): string {
+  const replacements = rewrite(splitAtoms(line), startsWithDash, false);
+  const lastFirst = replacements.toSorted((a, b) => b.atom.index - a.atom.index);
   let rewritten = line;
-  for (const { atom, text } of rewrite(splitAtoms(line), startsWithDash, false).toSorted(
-    (a, b) => b.atom.index - a.atom.index,
-  )) {
+  for (const { atom, text } of lastFirst) {
     rewritten =
       rewritten.slice(0, atom.index) + text + rewritten.slice(atom.index + atom.text.length);
   }
@@ -42,8 +42,10 @@ export function shellLine(line: string, startsWithDash: ReadonlySet<string> = ne
 export function placeholderInCode(
   line: string,
 ): { readonly placeholder: string; readonly program: string } | null {
-  const found = rewrite(splitAtoms(line), new Set(), false).find(({ runBy }) => runBy !== null);
-  return found === undefined ? null : { placeholder: found.atom.text, program: found.runBy! };
+  for (const { atom, runBy } of rewrite(splitAtoms(line), new Set(), false)) {
+    if (runBy !== null) return { placeholder: atom.text, program: runBy };
+  }
+  return null;
 }
 
 /**
@@ -57,26 +59,22 @@ export function placeholderNotes({
   argv,
 }: Pick<work.AgentSpec, 'name' | 'kind' | 'argv'>): string[] {
   if (kind !== 'shell') return [];
-  const unknown = parse(splitAtoms(argv.at(-1)!)).flatMap(({ words }) =>
-    words.flatMap((word) => {
-      const text = wordText(word);
-      return [...text.matchAll(/(?<![$@%^])\{([A-Za-z][\w-]*)\}/g)].flatMap(
-        ({ 0: whole, 1: inner = '' }) => {
-          if (NAMES.includes(inner)) return [];
-          const closestName = nearest(inner.toLowerCase(), NAMES);
-          if (closestName === null && whole !== text && word.some(({ quote }) => quote === "'")) {
-            return [];
-          }
-          const advice =
-            closestName === null
-              ? `the placeholders are {${NAMES.join('}, {')}}`
-              : `did you mean {${closestName}}?`;
-          return [`agent ${name}: ${whole} is not a placeholder and is passed as it is; ${advice}`];
-        },
-      );
-    }),
-  );
-  return [...new Set(unknown)];
+  const commands = parse(splitAtoms(argv.at(-1)!));
+  const notes = new Set<string>();
+  for (const word of commands.flatMap(({ words }) => words)) {
+    const text = wordText(word);
+    const isSingleQuoted = word.some(({ quote }) => quote === "'");
+    for (const [whole, inner = ''] of text.matchAll(/(?<![$@%^])\{([A-Za-z][\w-]*)\}/g)) {
+      if (NAMES.includes(inner)) continue;
+      const closestName = nearest(inner.toLowerCase(), NAMES);
+      if (closestName === null && whole !== text && isSingleQuoted) continue;
+
+      const allNames = `the placeholders are {${NAMES.join('}, {')}}`;
+      const advice = closestName === null ? allNames : `did you mean {${closestName}}?`;
+      notes.add(`agent ${name}: ${whole} is not a placeholder and is passed as it is; ${advice}`);
+    }
+  }
+  return [...notes];
 }
 
 /** One character or one placeholder. */
@@ -161,13 +159,10 @@ function rewrite(
         const name = placeholderName(atom)!;
         const looksLikeOption =
           atom === word[0] && startsWithDash.has(name) && !before.includes('--');
-        // In an inner shell, `${VAR?}` fails if the variable is unset, as it may be in a container
-        // or under sudo. That is better than passing an empty task.
-        const variable = `${looksLikeOption ? (name === 'files' ? './' : ' ') : ''}\${SKEIN_${name.toUpperCase()}${isNested ? '?' : ''}}`;
-        const text =
-          atom.quote === '' ? `"${variable}"` : atom.quote === '"' ? variable : `'"${variable}"'`;
+        const text = quotedExpansion(name, atom.quote, { looksLikeOption, isNested });
         return { atom, text: atom.encode(text), runBy: isUntrusted(atom) ? runBy : null };
       };
+
       const placeholders = word.filter((atom) => placeholderName(atom) !== null);
       // A placeholder that is the whole script, as in `sh -c {task}` or `eval {task}`, means that
       // the user wants the task text to be run. It is expanded like any other argument.
@@ -187,18 +182,43 @@ function rewrite(
           ...rewrite(inner, startsWithDash, true),
         ];
       }
-      // Find a program that would run the value as code. `ssh` always would, because a remote shell
-      // parses its arguments. An interpreter would if the placeholder is part of a longer word in
-      // its source text.
-      const runBy =
-        findProgram(before) === 'ssh'
-          ? 'ssh'
-          : word.length === 1
-            ? null
-            : (inlineCodeInterpreter(before) ?? stdinReader);
+
+      const runBy = programRunning(word, before, stdinReader);
       return placeholders.map((atom) => expand(atom, runBy));
     });
   });
+}
+
+/** Returns the expansion of a placeholder's variable, for a position inside `quote`. */
+function quotedExpansion(
+  name: string,
+  quote: ShellQuote,
+  { looksLikeOption, isNested }: { looksLikeOption: boolean; isNested: boolean },
+): string {
+  // In an inner shell, `${VAR?}` fails if the variable is unset, as it may be in a container or
+  // under sudo. That is better than passing an empty task.
+  const unsetCheck = isNested ? '?' : '';
+  let expansion = `\${SKEIN_${name.toUpperCase()}${unsetCheck}}`;
+  if (looksLikeOption) expansion = name === 'files' ? `./${expansion}` : ` ${expansion}`;
+
+  if (quote === '') return `"${expansion}"`;
+  if (quote === '"') return expansion;
+  return `'"${expansion}"'`;
+}
+
+/**
+ * Finds a program that would run a placeholder in `word` as code. `ssh` always would, because a
+ * remote shell parses its arguments. An interpreter would if the placeholder is part of a longer
+ * word in its source text.
+ */
+function programRunning(
+  word: Word,
+  before: readonly string[],
+  stdinReader: string | null,
+): string | null {
+  if (findProgram(before) === 'ssh') return 'ssh';
+  if (word.length === 1) return null;
+  return inlineCodeInterpreter(before) ?? stdinReader;
 }
 
 /**
@@ -209,10 +229,14 @@ function rewrite(
 function parse(atoms: readonly Atom[]): Command[] {
   const commands: Command[] = [];
   const outer: { command: Command; word: Word | null }[] = [];
-  const beginCommand = (isPiped: boolean): Command =>
-    commands[commands.push({ words: [], isPiped }) - 1]!;
+  const beginCommand = (isPiped: boolean): Command => {
+    const begun: Command = { words: [], isPiped };
+    commands.push(begun);
+    return begun;
+  };
   let command = beginCommand(false);
   let word: Word | null = null;
+
   // One character stands for each atom. A `#` starts no comment, because a here-document may have a
   // placeholder after it.
   const script = atoms.map(({ text }) => text[0]).join('');
@@ -223,10 +247,14 @@ function parse(atoms: readonly Atom[]): Command[] {
     } else if (kind === 'operator' && SEPARATOR.test(source)) {
       word = null;
       if (source === '(') outer.push({ command, word });
-      if (source === ')' && outer.length > 0) ({ command, word } = outer.pop()!);
-      else command = beginCommand(source === '|');
+      const resumed = source === ')' ? outer.pop() : undefined;
+      if (resumed === undefined) command = beginCommand(source === '|');
+      else ({ command, word } = resumed);
     } else {
-      if (word === null) command.words.push((word = []));
+      if (word === null) {
+        word = [];
+        command.words.push(word);
+      }
       if (kind === 'operator' && source === '$(') {
         word.push({ ...atoms[index]!, text: '_', quote });
         outer.push({ command, word });
@@ -270,9 +298,8 @@ function isShellScript(before: readonly string[]): boolean {
 function inlineCodeInterpreter(before: readonly string[]): string | null {
   const last = before.at(-1) ?? '';
   const isCode = CODE_FLAG.test(last) || (last === '-r' && before.includes('php'));
-  return isCode && optionsAfter(before.slice(0, -1), INTERPRETER) !== null
-    ? before.findLast((word) => INTERPRETER.test(word))!
-    : null;
+  if (!isCode || optionsAfter(before.slice(0, -1), INTERPRETER) === null) return null;
+  return before.findLast((word) => INTERPRETER.test(word))!;
 }
 
 /**
@@ -285,9 +312,8 @@ function programReadingCode({ words, isPiped }: Command): string | null {
   if (redirect < 0 && !isPiped) return null;
   const wordsBeforeRedirect = redirect < 0 ? texts : texts.slice(0, redirect);
   const program = findProgram(wordsBeforeRedirect) ?? '';
-  return optionsAfter(wordsBeforeRedirect, SHELL.test(program) ? SHELL : INTERPRETER) === null
-    ? null
-    : program;
+  const pattern = SHELL.test(program) ? SHELL : INTERPRETER;
+  return optionsAfter(wordsBeforeRedirect, pattern) === null ? null : program;
 }
 
 /**
@@ -296,9 +322,10 @@ function programReadingCode({ words, isPiped }: Command): string | null {
  */
 function optionsAfter(words: readonly string[], program: RegExp): readonly string[] | null {
   const at = words.findLastIndex((word) => program.test(word));
+  if (at < 0) return null;
   const rest = words.slice(at + 1);
-  return at >= 0 &&
-    rest.every((word, i) => /^[-+]/.test(word) || /^[-+][a-z]*[oO]$/.test(rest[i - 1] ?? ''))
-    ? rest
-    : null;
+  const hasOnlyOptions = rest.every(
+    (word, i) => /^[-+]/.test(word) || /^[-+][a-z]*[oO]$/.test(rest[i - 1] ?? ''),
+  );
+  return hasOnlyOptions ? rest : null;
 }

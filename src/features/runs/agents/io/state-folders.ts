@@ -19,6 +19,7 @@ import { type Preset, PRESETS } from './presets/preset-table.ts';
 import type { StateFolder } from './presets/traits.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
+type Attempt = Pick<work.AgentPayload, 'agent' | 'repository' | 'sandbox'>;
 
 export interface PreparedState {
   readonly writable: readonly string[];
@@ -43,10 +44,8 @@ const SETTINGS_BYTES_MAX = 256 * 1024;
  */
 export function resolveStatePath({ paths }: Pick<StateFolder, 'paths'>, env: Env): string {
   const variable = selectingVariable(paths, env);
-  const path =
-    variable === undefined
-      ? paths.at(-1)!
-      : paths[0]!.replace(`$${variable}`, () => env[variable]!);
+  let path = paths.at(-1)!;
+  if (variable !== undefined) path = paths[0]!.replace(`$${variable}`, () => env[variable]!);
   return resolve(path.replace(/^~(?=\/|$)/, () => env.HOME ?? homedir()));
 }
 
@@ -58,13 +57,15 @@ export function validateStatePath(path: string, env: Env): string | null {
   if (!/^~?\/|^~$/.test(path) || /\p{Cc}/u.test(path)) {
     return `${JSON.stringify(path)} is neither absolute nor starts with ~/`;
   }
+
   const real = (named: string): string => realPath(named) ?? named;
   const contains = (inner: string): boolean =>
     within(real(inner), real(resolveStatePath({ paths: [path] }, env)));
   if (contains(env.HOME ?? homedir())) return `${path} contains your home directory`;
-  return contains(cacheHome(env))
-    ? `${path} contains Skein's cache, which holds the results of checks`
-    : null;
+  if (contains(cacheHome(env))) {
+    return `${path} contains Skein's cache, which holds the results of checks`;
+  }
+  return null;
 }
 
 /**
@@ -78,12 +79,12 @@ export function loginFoldersAmong(paths: readonly string[], env: Env): string[] 
     .map((path) => resolveStatePath({ paths: [path] }, env));
   return PRESETS.flatMap(({ name, state }) =>
     state.flatMap((folder) => {
+      if (folder.login === undefined) return [];
       const path = resolveStatePath(folder, env);
-      const login = folder.login === undefined ? null : join(path, folder.login);
-      const isNamed = [path, login, resolveStatePath({ paths: [`~/.${name}`] }, env)].some((each) =>
-        named.includes(each!),
-      );
-      return login !== null && isNamed && existsSync(login) ? [path] : [];
+      const login = join(path, folder.login);
+      const aliases = [path, login, resolveStatePath({ paths: [`~/.${name}`] }, env)];
+      const isNamed = aliases.some((alias) => named.includes(alias));
+      return isNamed && existsSync(login) ? [path] : [];
     }),
   );
 }
@@ -95,69 +96,78 @@ export function loginFoldersAmong(paths: readonly string[], env: Env): string[] 
 export async function prepareState(
   preset: Preset | undefined,
   env: Env,
-  { agent, repository, sandbox }: Pick<work.AgentPayload, 'agent' | 'repository' | 'sandbox'>,
+  attempt: Attempt,
 ): Promise<PreparedState> {
-  const wanted = new Set([...(preset?.state ?? []), ...declaredFolders(agent.state ?? [], env)]);
+  const declared = declaredFolders(attempt.agent.state ?? [], env);
+  const wanted = new Set([...(preset?.state ?? []), ...declared]);
   const folders = await Promise.all(
-    [...wanted].map(async (folder) => {
-      const path = resolveStatePath(folder, env);
-      const variable = selectingVariable(folder.paths, env);
-      const contains = (inner: string): boolean => join(inner, sep).startsWith(join(path, sep));
-      if (sandbox === 'full' && contains(env.HOME ?? homedir())) {
-        const what = `${variable ?? path} names ${path}, which contains your home directory and would be writable for the agent`;
-        throw new ActivityError(`${what}; give the agent a folder of its own`, {
-          retryable: false,
-        });
-      }
-      if (folder.isFile !== true && !mayCreate(join(path, folder.sessions ?? ''))) {
-        const remedy = `set ${/^\$(\w+)/.exec(folder.paths[0]!)?.[1] ?? 'HOME'} to a writable directory`;
-        throw new ActivityError(
-          `agent ${agent.name} cannot write to its state folder ${path}; ${remedy}`,
-          { retryable: false },
-        );
-      }
-      if (folder.isFile !== true) {
-        await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
-      }
-      // If only some entries of the folder are preserved, preserve the user's own scripts too. `.`
-      // already preserves the whole folder.
-      const preservesAllOrNothing = folder.preserved.length === 0 || folder.preserved.includes('.');
-      const names = preservesAllOrNothing
-        ? folder.preserved
-        : [...folder.preserved, ...(await findUserScripts(path, folder))];
-      return {
-        writable: existsSync(path) ? [path] : [],
-        // Some programs keep git worktrees in their state folder, so the user's repository may be
-        // inside it. The repository is then preserved too, so that the agent cannot change it.
-        preserved: [
-          ...new Set([
-            ...names.map((name) => join(path, name)),
-            ...(contains(repository) ? [repository] : []),
-          ]),
-        ],
-        logins: folder.login === undefined ? [] : [join(path, folder.login)],
-        programLock: folder.refreshLock,
-        env:
-          variable === undefined
-            ? []
-            : [[variable, resolveStatePath({ paths: [env[variable]!] }, env)] as const],
-      };
-    }),
+    [...wanted].map((folder) => prepareFolder(folder, env, attempt)),
   );
-  const usesKeychain = PRESETS.some(
-    (each) => each.usesKeychain && each.state.some((folder) => wanted.has(folder)),
+
+  const writable = new Set(folders.flatMap((folder) => folder.writable));
+  const needsKeychain = PRESETS.some(
+    ({ usesKeychain, state }) => usesKeychain && state.some((folder) => wanted.has(folder)),
   );
-  const keychains = usesKeychain
-    ? [resolveStatePath({ paths: ['~/Library/Keychains'] }, env)].filter((path) => existsSync(path))
-    : [];
+  if (needsKeychain) {
+    const keychains = resolveStatePath({ paths: ['~/Library/Keychains'] }, env);
+    if (existsSync(keychains)) writable.add(keychains);
+  }
+
   return {
-    writable: [...new Set([...folders.flatMap(({ writable }) => writable), ...keychains])],
+    writable: [...writable],
     logins: folders.flatMap(({ logins }) => logins),
-    lockedLogins: folders.flatMap(({ logins, programLock }) =>
-      programLock === undefined ? [] : logins.map((file) => ({ file, programLock })),
-    ),
+    lockedLogins: folders.flatMap(({ lockedLogins }) => lockedLogins),
     preserved: folders.flatMap(({ preserved }) => preserved),
-    env: Object.fromEntries(folders.flatMap((folder) => folder.env)),
+    env: Object.fromEntries(folders.flatMap((folder) => Object.entries(folder.env))),
+  };
+}
+
+async function prepareFolder(
+  folder: StateFolder,
+  env: Env,
+  { agent, repository, sandbox }: Attempt,
+): Promise<PreparedState> {
+  const path = resolveStatePath(folder, env);
+  const variable = selectingVariable(folder.paths, env);
+  const contains = (inner: string): boolean => join(inner, sep).startsWith(join(path, sep));
+  if (sandbox === 'full' && contains(env.HOME ?? homedir())) {
+    const what = `${variable ?? path} names ${path}, which contains your home directory and would be writable for the agent`;
+    throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
+  }
+
+  if (folder.isFile !== true) {
+    const sessions = join(path, folder.sessions ?? '');
+    if (!mayCreate(sessions)) {
+      const remedy = `set ${folderVariable(folder.paths) ?? 'HOME'} to a writable directory`;
+      throw new ActivityError(
+        `agent ${agent.name} cannot write to its state folder ${path}; ${remedy}`,
+        { retryable: false },
+      );
+    }
+    await mkdir(sessions, { recursive: true, mode: 0o700 });
+  }
+
+  // If only some entries of the folder are preserved, preserve the user's own scripts too. `.`
+  // already preserves the whole folder.
+  const preservesAllOrNothing = folder.preserved.length === 0 || folder.preserved.includes('.');
+  const scripts = preservesAllOrNothing ? [] : await findUserScripts(path, folder);
+  const preserved = new Set([...folder.preserved, ...scripts].map((name) => join(path, name)));
+  // Some programs keep git worktrees in their state folder, so the user's repository may be inside
+  // it. The repository is then preserved too, so that the agent cannot change it.
+  if (contains(repository)) preserved.add(repository);
+
+  const { login, refreshLock: programLock } = folder;
+  const logins = login === undefined ? [] : [join(path, login)];
+  const variables: Record<string, string> = {};
+  if (variable !== undefined) {
+    variables[variable] = resolveStatePath({ paths: [env[variable]!] }, env);
+  }
+  return {
+    writable: existsSync(path) ? [path] : [],
+    preserved: [...preserved],
+    logins,
+    lockedLogins: programLock === undefined ? [] : logins.map((file) => ({ file, programLock })),
+    env: variables,
   };
 }
 
@@ -199,8 +209,14 @@ function declaredFolders(paths: readonly string[], env: Env): StateFolder[] {
   });
 }
 
+/** Returns the variable that can select a folder, such as `CODEX_HOME`. */
+function folderVariable(paths: readonly string[]): string | undefined {
+  return /^\$(\w+)/.exec(paths[0]!)?.[1];
+}
+
+/** Returns the folder's variable if it is set. */
 function selectingVariable(paths: readonly string[], env: Env): string | undefined {
-  const name = /^\$(\w+)/.exec(paths[0]!)?.[1];
+  const name = folderVariable(paths);
   return name !== undefined && (env[name] ?? '') !== '' ? name : undefined;
 }
 
@@ -215,20 +231,17 @@ async function findUserScripts(
   const entries = await Promise.all(
     (await readdir(path)).map(async (name) => {
       const found = await stat(join(path, name)).catch(() => null);
+      if (found?.isFile() !== true) return { name, text: '', isExecutable: false };
+
       const isSettings =
         preserved.includes(name) && /\.(?:json|toml)$/.test(name) && !name.startsWith('.');
-      const isReadable = isSettings && found?.isFile() === true && found.size <= SETTINGS_BYTES_MAX;
+      const isReadable = isSettings && found.size <= SETTINGS_BYTES_MAX;
       const text = isReadable ? await readFile(join(path, name), 'utf8').catch(() => '') : '';
-      return {
-        name,
-        text,
-        isExecutable:
-          found?.isFile() === true &&
-          (found.mode & 0o111) !== 0 &&
-          !/\.(?:json|sqlite|db)/.test(name),
-      };
+      const isExecutable = (found.mode & 0o111) !== 0 && !/\.(?:json|sqlite|db)/.test(name);
+      return { name, text, isExecutable };
     }),
   );
+
   const settings = entries.map(({ text }) => text).join('\n');
   return entries
     .filter(({ name }) => name !== sessions && name !== login)

@@ -76,14 +76,15 @@ export class AcpSession {
     try {
       const initialized = await this.#initialize();
       if (typeof initialized === 'string') return { ok: false, why: initialized };
+
       const modes = await this.#openSession(initialized).catch(async (error: unknown) => {
-        const method = isAuthRequired(error)
-          ? this.#findApiKeyAuthMethod(initialized.authMethods ?? [])
-          : undefined;
+        if (!isAuthRequired(error)) throw error;
+        const method = this.#findApiKeyAuthMethod(initialized.authMethods ?? []);
         if (method === undefined) throw error;
         await this.#agent.request('authenticate', { methodId: method.id });
         return this.#openSession(initialized);
       });
+
       this.#printSession();
       await this.#chooseMode(modes);
       return await this.#prompt();
@@ -136,15 +137,10 @@ export class AcpSession {
     const mcpServers =
       command === undefined ? [] : [{ name: 'skein-memory', command, args: [], env: [] }];
     const sessionParams = { cwd: confines.workspace, mcpServers };
+
     // The earlier attempt reported its session as `id@cost`; see `#printSession`.
     const [, sessionId, cost] = /^(.+)@(\d+)$/s.exec(this.#job.session ?? '') ?? [];
-    const canResume = (agentCapabilities?.sessionCapabilities?.resume ?? null) !== null;
-    const method =
-      agentCapabilities?.loadSession === true
-        ? 'session/load'
-        : canResume
-          ? 'session/resume'
-          : null;
+    const method = loadMethod(agentCapabilities);
     if (sessionId !== undefined && method === null) {
       this.#environment.warn('the agent cannot load sessions; starting a new one');
     }
@@ -167,6 +163,7 @@ export class AcpSession {
         );
       }
     }
+
     const created = await this.#agent.request<acp.NewSessionResponse>('session/new', sessionParams);
     this.#sessionId = created.sessionId;
     return created.modes ?? null;
@@ -174,11 +171,8 @@ export class AcpSession {
 
   /** Waits until the agent stops replaying the history of a loaded session. */
   async #awaitReplay(): Promise<void> {
-    for (
-      let waits = 0, seen = -1;
-      seen !== this.#replayedUpdates && waits < REPLAY_WAITS_MAX;
-      waits++
-    ) {
+    let seen = -1;
+    for (let waits = 0; waits < REPLAY_WAITS_MAX && seen !== this.#replayedUpdates; waits++) {
       seen = this.#replayedUpdates;
       await wait(REPLAY_QUIET_MS);
     }
@@ -204,10 +198,10 @@ export class AcpSession {
 
   /** Inside Skein's sandbox, switches off the agent's own sandbox, which cannot start there. */
   async #chooseMode(modes: acp.SessionModeState | null): Promise<void> {
-    const modeId = this.#environment.confines.isSandboxed
-      ? this.#environment.known?.sandboxedMode
-      : undefined;
-    if (modeId !== undefined && modes?.availableModes.some(({ id }) => id === modeId) === true) {
+    const { confines, known } = this.#environment;
+    const modeId = known?.sandboxedMode;
+    if (!confines.isSandboxed || modeId === undefined) return;
+    if (modes?.availableModes.some(({ id }) => id === modeId) === true) {
       await this.#agent.request('session/set_mode', { sessionId: this.#sessionId!, modeId });
     }
   }
@@ -221,6 +215,7 @@ export class AcpSession {
       prompt,
     });
     await wait(0); // let updates that arrived just before the response be handled first
+
     // Token usage is not yet a stable part of the protocol.
     const usage = (response as { usage?: Fields | null }).usage ?? {};
     const {
@@ -238,6 +233,7 @@ export class AcpSession {
     this.#printUsage(
       this.#tokens === null ? undefined : { input, output, cacheRead, cacheWrite, isTotal: true },
     );
+
     const { stopReason } = response;
     return {
       ok: stopReason === 'end_turn',
@@ -247,8 +243,12 @@ export class AcpSession {
 
   #onUpdate(update: acp.SessionUpdate): void {
     // Updates before the prompt replay the history of a loaded session, so they are only counted.
-    if (!this.#isPrompted) return void (this.#replayedUpdates += 1);
+    if (!this.#isPrompted) {
+      this.#replayedUpdates += 1;
+      return;
+    }
     if (update.sessionUpdate !== 'usage_update') return this.#printer.update(update);
+
     if (update.cost?.currency.toUpperCase() !== 'USD') return;
     const cost = Math.round(update.cost.amount * 1e6);
     if (!Number.isSafeInteger(cost) || cost < 0) return;
@@ -285,12 +285,7 @@ export class AcpSession {
 
   #printUsage(call?: ReportedCall): void {
     const costMicros = this.#cost === null ? null : this.#cost - this.#costBefore;
-    this.#environment.print({
-      type: 'usage',
-      tokens: this.#tokens,
-      costMicros,
-      ...(call && { call }),
-    });
+    this.#environment.print({ type: 'usage', tokens: this.#tokens, costMicros, call });
   }
 }
 
@@ -301,13 +296,21 @@ export class AcpSession {
 function preserveUsageUpdates(): TransformStream<acp.AnyMessage, acp.AnyMessage> {
   return new TransformStream({
     transform(message, controller) {
-      const { update } = ('params' in message ? (message.params ?? {}) : {}) as {
-        update?: Record<string, unknown> | null;
-      };
+      const params = 'params' in message ? message.params : undefined;
+      const { update } = (params ?? {}) as { update?: Record<string, unknown> | null };
       if (update?.sessionUpdate === 'usage_update') Object.assign(update, { used: 0, size: 0 });
       controller.enqueue(message);
     },
   });
+}
+
+/** Returns the request that continues an earlier session, or null if the agent supports none. */
+function loadMethod(
+  capabilities: acp.InitializeResponse['agentCapabilities'],
+): 'session/load' | 'session/resume' | null {
+  if (capabilities?.loadSession === true) return 'session/load';
+  if (capabilities?.sessionCapabilities?.resume != null) return 'session/resume';
+  return null;
 }
 
 function isAuthRequired(error: unknown): boolean {
@@ -317,10 +320,11 @@ function isAuthRequired(error: unknown): boolean {
 function outcomeFromError({ code, message, data }: acp.RequestError): SessionOutcome {
   const fields = (data ?? {}) as { details?: unknown; message?: unknown };
   const detail =
-    [data, fields.details, fields.message].find((each) => typeof each === 'string') ?? '';
+    [data, fields.details, fields.message].find((value) => typeof value === 'string') ?? '';
   const why = message.includes(detail) ? message : `${message}: ${detail}`;
   if (code === AUTH_REQUIRED) {
     return { ok: false, why, provider: { kind: 'login', message: why.slice(0, 400) } };
   }
-  return { ok: false, why, ...(code >= 400 && code < 600 ? { status: code } : {}) };
+  const isHttpStatus = code >= 400 && code < 600;
+  return isHttpStatus ? { ok: false, why, status: code } : { ok: false, why };
 }

@@ -20,7 +20,7 @@ import { windowRemedy } from './server-report.ts';
 import type { ServerFacts } from '../../../../../platform/llm/server-probe.ts';
 import type { Session } from './session.ts';
 import { Spending, type UsageTotals } from './spending.ts';
-import type { Tool } from './tools.ts';
+import type { Tool, ToolOutput } from './tools.ts';
 import type { Pricing, ReportedCall } from '../cost/call-tally.ts';
 import { awakeTimeout } from '../../../../../runtime/embedded/awake-clock.ts';
 
@@ -115,13 +115,9 @@ export async function runConversation(
   });
   const signal = awakeTimeout(limits.deadline - io.now());
   const spending = new Spending(limits.price, limits.pricing);
-  const finishWith = (
-    ok: boolean,
-    why: string,
-    details: EndDetails = { isOwn: true },
-  ): ConversationOutcome => {
-    io.say({ type: 'end', ok, why, ...(ok ? {} : details) });
-    return { ok, why };
+  const fail = (why: string, details: EndDetails = { isOwn: true }): ConversationOutcome => {
+    io.say({ type: 'end', ok: false, why, ...details });
+    return { ok: false, why };
   };
 
   const firstStep = io.session?.resumed?.steps ?? 0;
@@ -136,15 +132,14 @@ export async function runConversation(
     const answer = await askWithRetries(history, signal, limits, io, spending);
     io.say({ type: 'usage', ...spending.totals(), call: answer.ok ? answer.tokens : null });
     if (answer.ok && answer.finish === 'content-filter') {
-      return finishWith(false, 'the endpoint withheld the answer (content filter)');
+      return fail('the endpoint withheld the answer (content filter)');
     }
 
     const problem = findReplyProblem(answer, tools);
     if (problem !== null) {
       invalidSteps += 1;
       if (invalidSteps >= INVALID_STEPS_MAX) {
-        return finishWith(
-          false,
+        return fail(
           `the model gave no usable reply ${INVALID_STEPS_MAX} times in a row; the last: ${problem}`,
         );
       }
@@ -155,15 +150,16 @@ export async function runConversation(
       if (answer.text.trim() !== '') io.say({ type: 'text', text: answer.text });
       if (answer.calls.length === 0) {
         save(step);
-        return finishWith(true, 'the model finished without another tool call');
+        const outcome = { ok: true, why: 'the model finished without another tool call' };
+        io.say({ type: 'end', ...outcome });
+        return outcome;
       }
 
       const calls = JSON.stringify(answer.calls.map(({ tool, input }) => [tool, input]));
       repeats = calls === previousCalls ? repeats + 1 : 1;
       previousCalls = calls;
       if (repeats >= REPEATED_STEPS_MAX) {
-        return finishWith(
-          false,
+        return fail(
           `the model made the same calls ${REPEATED_STEPS_MAX} times in a row: ${calls.slice(0, 200)}`,
         );
       }
@@ -174,24 +170,23 @@ export async function runConversation(
       save(step);
       invalidSteps = errors.length === answer.calls.length ? invalidSteps + 1 : 0;
       if (invalidSteps >= INVALID_STEPS_MAX) {
-        return finishWith(
-          false,
+        return fail(
           `the model made calls that cannot be run ${INVALID_STEPS_MAX} times in a row; the last: ${errors.at(-1)}`,
         );
       }
     } else {
-      return finishWith(false, ...describeFailure(answer, limits.server));
+      return fail(...describeFailure(answer, limits.server));
     }
 
     const { knownCost: known, tokens } = spending;
     if (limits.budget !== null && known >= limits.budget) {
-      return finishWith(false, `its budget is spent: $${known / 1e6} of $${limits.budget / 1e6}`);
+      return fail(`its budget is spent: $${known / 1e6} of $${limits.budget / 1e6}`);
     }
     if (tokens >= limits.tokensMax) {
-      return finishWith(false, `its token limit is reached: ${tokens} of ${limits.tokensMax}`);
+      return fail(`its token limit is reached: ${tokens} of ${limits.tokensMax}`);
     }
   }
-  return finishWith(false, `it did not finish within ${limits.stepsMax} steps`);
+  return fail(`it did not finish within ${limits.stepsMax} steps`);
 }
 
 /**
@@ -216,17 +211,11 @@ function describeFailure(
 ): [why: string, EndDetails] {
   const { what, status, retryAfterMs, begun } = answer;
   if (isOverflow(answer)) {
-    return [
-      `the task does not fit the model's context window: ${what}${server ? `; ${windowRemedy(server)}` : ''}`,
-      { isOwn: true },
-    ];
+    const remedy = server ? `; ${windowRemedy(server)}` : '';
+    return [`the task does not fit the model's context window: ${what}${remedy}`, { isOwn: true }];
   }
-  return [
-    what,
-    status === undefined
-      ? { isOwn: true, ...(!begun && { isUnreachable: true }) }
-      : { status, retryAfterMs },
-  ];
+  if (status !== undefined) return [what, { status, retryAfterMs }];
+  return [what, begun ? { isOwn: true } : { isOwn: true, isUnreachable: true }];
 }
 
 /**
@@ -291,6 +280,7 @@ async function askWithRetries(
       status === null ? null : classifyProviderError({ message, status, retryAfterMs })?.kind;
     if (refusal === 'quota' || refusal === 'usage-limit') return answer;
     if (tries === TRIES_MAX) return { ...answer, what: `${answer.what} (${TRIES_MAX} tries)` };
+
     const waitMs =
       answer.retryAfterMs ?? fullJitter(tries - 1, WAIT_BASE_MS, WAIT_CAP_MS, io.random());
     if (io.now() + waitMs >= limits.deadline) {
@@ -315,36 +305,32 @@ async function runToolCalls(
   record: (exchange: Omit<ToolExchange, 'step'>) => void,
 ): Promise<string[]> {
   const problems: string[] = [];
-  // The SDK has already added an error result for each call that it could not parse.
-  const answeredCallIds = new Set(
-    messages
-      .slice(messages.findLastIndex(({ role }) => role === 'assistant'))
-      .flatMap(({ role, content }) =>
-        role === 'tool'
-          ? content.flatMap((part) => (part.type === 'tool-result' ? [part.toolCallId] : []))
-          : [],
-      ),
-  );
+  const answeredCallIds = findAnsweredCalls(messages);
   for (const { id, tool, input, wrong } of calls) {
-    const toolDefinition = Object.hasOwn(io.tools, tool) ? io.tools[tool] : undefined;
+    const definition = Object.hasOwn(io.tools, tool) ? io.tools[tool] : undefined;
     const inputForLog = (JSON.stringify(input) ?? '').slice(0, INPUT_SHOWN_MAX);
-    const callError =
-      toolDefinition === undefined
-        ? `there is no tool ${tool}; there are ${Object.keys(io.tools).join(', ')}`
-        : wrong;
-    const result =
-      callError === null ? await toolDefinition!.run(input) : { ok: false, text: callError };
+    let result: ToolOutput;
+    if (definition === undefined) {
+      const known = Object.keys(io.tools).join(', ');
+      result = { ok: false, text: `there is no tool ${tool}; there are ${known}` };
+    } else if (wrong !== null) {
+      result = { ok: false, text: wrong };
+    } else {
+      result = await definition.run(input);
+    }
+
     // A call is invalid if it names an unknown tool, if the tool rejects its arguments, or if the
     // SDK could not parse it (`wrong` is then the error).
-    if (callError !== null || (!result.ok && result.text.startsWith('invalid arguments:'))) {
+    const hasBadArguments = !result.ok && result.text.startsWith('invalid arguments:');
+    if (definition === undefined || wrong !== null || hasBadArguments) {
       problems.push(`${tool}: ${result.text}`.slice(0, 500));
     }
     io.say({ type: 'tool', tool, input: inputForLog, ok: result.ok });
     if (answeredCallIds.has(id)) continue;
-    const output = {
-      type: result.ok ? ('text' as const) : ('error-text' as const),
-      value: Buffer.from(result.text).toString(),
-    }; // a cut may have split a surrogate pair
+
+    // A cut may have split a surrogate pair.
+    const value = Buffer.from(result.text).toString();
+    const output = { type: result.ok ? 'text' : 'error-text', value } as const;
     record({
       at: messages.length,
       tool,
@@ -358,4 +344,18 @@ async function runToolCalls(
     });
   }
   return problems;
+}
+
+/**
+ * Returns the ids of the latest step's calls that have a result. The SDK adds an error result for
+ * each call that it cannot parse.
+ */
+function findAnsweredCalls(messages: readonly ModelMessage[]): Set<string> {
+  const ids = new Set<string>();
+  const latest = messages.findLastIndex(({ role }) => role === 'assistant');
+  for (const { role, content } of messages.slice(latest)) {
+    if (role !== 'tool') continue;
+    for (const part of content) if (part.type === 'tool-result') ids.add(part.toolCallId);
+  }
+  return ids;
 }

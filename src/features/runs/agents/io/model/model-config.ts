@@ -149,6 +149,7 @@ export function chooseModel(
     what: `agent ${agent}: ${what}`,
     next,
   });
+
   const [, provider, name] = /^model:([a-z0-9][a-z0-9-]{0,63})\/([^\s]{1,200})$/.exec(spec) ?? [];
   if (provider === undefined || name === undefined) {
     return unknown(
@@ -156,9 +157,9 @@ export function chooseModel(
       'write --agent model:<provider>/<name>, for example model:openai-compatible/qwen3',
     );
   }
-  let url: URL | null = null;
+
   if (options.baseUrl !== null) {
-    url = URL.parse(options.baseUrl);
+    const url = URL.parse(options.baseUrl);
     if (url === null || !['http:', 'https:'].includes(url.protocol)) {
       return unknown(
         `"${options.baseUrl}" is not a valid endpoint URL`,
@@ -172,8 +173,7 @@ export function chooseModel(
         'put the key into a variable and name it: apiKeyEnv: MY_KEY',
       );
     }
-  }
-  if (provider === OPENAI_COMPATIBLE && url === null) {
+  } else if (provider === OPENAI_COMPATIBLE) {
     return missing(
       'no endpoint is configured',
       'set SKEIN_MODEL_BASE_URL=https://host/v1, or baseUrl: in skein.yaml',
@@ -193,14 +193,12 @@ export function chooseModel(
   }
 
   const absent = [SDK.name, providerPackageName(provider)].filter(
-    (each) => findPackage(each, from.cwd) === null,
+    (packageName) => findPackage(packageName, from.cwd) === null,
   );
   const install = modelInstallCommand(provider, from.cwd);
   if (absent.length > 0) {
-    return missing(
-      `${absent.join(' and ')} ${absent.length > 1 ? 'are' : 'is'} not installed`,
-      install,
-    );
+    const verb = absent.length > 1 ? 'are' : 'is';
+    return missing(`${absent.join(' and ')} ${verb} not installed`, install);
   }
   const { version } = findPackage(SDK.name, from.cwd)!;
   if (Number.parseInt(version, 10) !== SDK.major) {
@@ -220,21 +218,20 @@ export function chooseModel(
       `export ${keyFrom}=..., or name another variable: apiKeyEnv in skein.yaml`,
     );
   }
-  return {
-    ok: true,
-    model: {
-      provider,
-      name,
-      baseUrl: options.baseUrl,
-      keyFrom: hasKey ? keyFrom : '',
-      stepsMax: options.steps ?? DEFAULT_STEPS_MAX,
-      tokensMax: options.tokens ?? DEFAULT_TOKENS_MAX,
-      price: options.price,
-      ...(options.context === undefined ? {} : { context: options.context }),
-      ...(options.shell === true && { shell: true }),
-      ...(options.request && { request }),
-    },
+
+  let model: Model = {
+    provider,
+    name,
+    baseUrl: options.baseUrl,
+    keyFrom: hasKey ? keyFrom : '',
+    stepsMax: options.steps ?? DEFAULT_STEPS_MAX,
+    tokensMax: options.tokens ?? DEFAULT_TOKENS_MAX,
+    price: options.price,
   };
+  if (options.context !== undefined) model = { ...model, context: options.context };
+  if (options.shell === true) model = { ...model, shell: true };
+  if (options.request) model = { ...model, request };
+  return { ok: true, model };
 }
 
 export function resolveContextSettings({
@@ -265,50 +262,38 @@ const JSON_FLAGS = ['context', 'shell', 'request', 'server'] as const;
 
 /** Encodes a model configuration as the `argv` of an agent spec. */
 export function modelToArgv(model: Model): string[] {
-  return [
-    'model',
-    `${model.provider}/${model.name}`,
-    ...(model.baseUrl === null ? [] : ['--base-url', model.baseUrl]),
-    ...(model.keyFrom === '' ? [] : ['--key-from', model.keyFrom]),
-    '--steps',
-    String(model.stepsMax),
-    '--tokens',
-    String(model.tokensMax),
-    ...(model.price === null
-      ? []
-      : ['--price', `${model.price.input / 1e6}/${model.price.output / 1e6}`]),
-    ...(model.price?.cacheRead === undefined
-      ? []
-      : ['--cache-read-price', String(model.price.cacheRead / 1e6)]),
-    ...(model.price?.cacheWrite === undefined
-      ? []
-      : ['--cache-write-price', String(model.price.cacheWrite / 1e6)]),
-    ...JSON_FLAGS.flatMap((name) =>
-      model[name] === undefined ? [] : [`--${name}`, JSON.stringify(model[name])],
-    ),
-  ];
+  const argv = ['model', `${model.provider}/${model.name}`];
+  if (model.baseUrl !== null) argv.push('--base-url', model.baseUrl);
+  if (model.keyFrom !== '') argv.push('--key-from', model.keyFrom);
+  argv.push('--steps', String(model.stepsMax), '--tokens', String(model.tokensMax));
+
+  if (model.price !== null) {
+    const { input, output, cacheRead, cacheWrite } = model.price;
+    argv.push('--price', `${input / 1e6}/${output / 1e6}`);
+    if (cacheRead !== undefined) argv.push('--cache-read-price', String(cacheRead / 1e6));
+    if (cacheWrite !== undefined) argv.push('--cache-write-price', String(cacheWrite / 1e6));
+  }
+
+  for (const name of JSON_FLAGS) {
+    if (model[name] !== undefined) argv.push(`--${name}`, JSON.stringify(model[name]));
+  }
+  return argv;
 }
 
 /** The inverse of `modelToArgv`. Returns null if `argv` does not describe a model. */
 export function parseModelArgv(argv: readonly string[]): Model | null {
   const [, provider, name] = /^([a-z0-9-]+)\/(.+)$/.exec(argv[1] ?? '') ?? [];
   if (argv[0] !== 'model' || provider === undefined || name === undefined) return null;
+
   const option = (flag: string): string | null => {
     const at = argv.indexOf(flag, 2);
     return at < 0 ? null : (argv[at + 1] ?? null);
   };
-  const micros = (usd: string): number => Math.round(Number(usd) * 1e6);
-  const [input, output] = (option('--price') ?? '').split('/').map(micros);
-  const read = option('--cache-read-price');
-  const write = option('--cache-write-price');
   const settings = JSON_FLAGS.map((flag) => [
     flag,
     JSON.parse(option(`--${flag}`) ?? 'null'),
   ]).filter(([, value]) => value !== null);
-  const cachePrices = {
-    ...(read === null ? {} : { cacheRead: micros(read) }),
-    ...(write === null ? {} : { cacheWrite: micros(write) }),
-  };
+
   return {
     provider,
     name,
@@ -316,9 +301,23 @@ export function parseModelArgv(argv: readonly string[]): Model | null {
     keyFrom: option('--key-from') ?? '',
     stepsMax: Number(option('--steps')),
     tokensMax: Number(option('--tokens')),
-    price: output === undefined ? null : { input: input!, output, ...cachePrices },
+    price: parsePrice(option),
     ...(Object.fromEntries(settings) as Pick<Model, (typeof JSON_FLAGS)[number]>),
   };
+}
+
+/** `option` returns the value of a flag, or null if it is absent. */
+function parsePrice(option: (flag: string) => string | null): TokenPrice | null {
+  const micros = (usd: string): number => Math.round(Number(usd) * 1e6);
+  const [input, output] = (option('--price') ?? '').split('/').map(micros);
+  if (input === undefined || output === undefined) return null;
+
+  let price: TokenPrice = { input, output };
+  const read = option('--cache-read-price');
+  if (read !== null) price = { ...price, cacheRead: micros(read) };
+  const write = option('--cache-write-price');
+  if (write !== null) price = { ...price, cacheWrite: micros(write) };
+  return price;
 }
 
 /**
@@ -328,23 +327,28 @@ export function parseModelArgv(argv: readonly string[]): Model | null {
 export function modelNote(agent: work.AgentSpec, isUnpriced: boolean): string | null {
   const model = agent.kind === 'model' ? parseModelArgv(agent.argv) : null;
   if (model === null) return null;
-  const usd = (micros: number): string => `$${micros / 1e6}`;
-  const cached =
-    model.price?.cacheRead === undefined ? '' : ` (${usd(model.price.cacheRead)} from the cache)`;
-  const price =
-    model.price !== null
-      ? `${usd(model.price.input)} in${cached} and ${usd(model.price.output)} out per million tokens, as declared`
-      : agent.attemptPrice !== null
-        ? `${usd(agent.attemptPrice)} per attempt, as declared`
-        : isUnpriced
-          ? 'price unknown'
-          : 'cost estimated from its tokens';
+
+  const price = describePrice(model.price, agent.attemptPrice, isUnpriced);
   const where =
     model.baseUrl === null
       ? `the endpoint of ${providerPackageName(model.provider)}`
       : new URL(model.baseUrl).host;
   const key = model.keyFrom === '' ? 'no key' : `key from ${model.keyFrom}`;
   return `agent ${agent.name}: model ${model.name} at ${where}, ${key}; at most ${model.stepsMax} steps and ${model.tokensMax} tokens per attempt; ${price}`;
+}
+
+function describePrice(
+  price: TokenPrice | null,
+  attemptPrice: number | null,
+  isUnpriced: boolean,
+): string {
+  const usd = (micros: number): string => `$${micros / 1e6}`;
+  if (price !== null) {
+    const cached = price.cacheRead === undefined ? '' : ` (${usd(price.cacheRead)} from the cache)`;
+    return `${usd(price.input)} in${cached} and ${usd(price.output)} out per million tokens, as declared`;
+  }
+  if (attemptPrice !== null) return `${usd(attemptPrice)} per attempt, as declared`;
+  return isUnpriced ? 'price unknown' : 'cost estimated from its tokens';
 }
 
 export function providerPackageName(provider: string): string {
@@ -388,8 +392,8 @@ const resolutionBases = (project: string): readonly string[] => [
 ];
 
 function versionAt(name: string, base: string): string {
-  return (JSON.parse(readFileSync(findPackageJSON(name, base)!, 'utf8')) as { version: string })
-    .version;
+  const manifest = readFileSync(findPackageJSON(name, base)!, 'utf8');
+  return (JSON.parse(manifest) as { version: string }).version;
 }
 
 // Path of the model agent program. It has the same extension as this file: `.ts` in source and

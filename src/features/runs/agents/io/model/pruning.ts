@@ -43,25 +43,29 @@ export function prune(
   step: number,
 ): Pruned | null {
   const reasons = obsoleteMessages(messages, exchanges, step);
-  const shortened = messages.map((message, at) =>
-    reasons.has(at) ? withoutText(message, reasons.get(at)!) : message,
-  );
+  const shortened = messages.map((message, at) => {
+    const reason = reasons.get(at);
+    return reason === undefined ? message : withoutText(message, reason);
+  });
+
   let saved = 0;
   let kept = 0;
   let dropRange: { from: number; chars: number } | null = null;
   for (let at = messages.length - 1; at > 0; at--) {
-    const size = messageChars(shortened[at]!);
+    const before = messages[at]!;
+    const after = shortened[at]!;
+    const size = messageChars(after);
     kept += size;
-    if (shortened[at] === messages[at]) continue;
-    saved += messageChars(messages[at]!) - size;
+    if (after === before) continue;
+    saved += messageChars(before) - size;
     if (saved >= DROP_CHARS_MIN && saved >= kept) dropRange = { from: at, chars: saved };
   }
   if (dropRange === null) return null;
-  const count = shortened.filter(
-    (shortenedMessage, at) => at >= dropRange.from && shortenedMessage !== messages[at],
-  ).length;
-  messages.splice(dropRange.from, Infinity, ...shortened.slice(dropRange.from));
-  return { messages: count, chars: dropRange.chars };
+
+  const { from, chars } = dropRange;
+  const changed = shortened.filter((message, at) => at >= from && message !== messages[at]);
+  messages.splice(from, Infinity, ...shortened.slice(from));
+  return { messages: changed.length, chars };
 }
 
 /**
@@ -74,6 +78,7 @@ export function fitHistory(
 ): Pruned | null {
   const before = historyChars(messages);
   if (before <= charsMax) return null;
+
   let size = before;
   let count = 0;
   const latest = messages.findLastIndex(({ role }) => role === 'assistant');
@@ -81,7 +86,8 @@ export function fitHistory(
     // While dropping results that the model has seen, shrink to half the limit. Otherwise every
     // later request would trim again and miss the cache. Results that it has not seen yet (from
     // `latest` on) are dropped only to meet the limit itself.
-    if (size <= (at < latest ? charsMax / 2 : charsMax)) break;
+    const target = at < latest ? charsMax / 2 : charsMax;
+    if (size <= target) break;
     if (message.role !== 'tool') continue;
     messages[at] = withoutText(
       message,
@@ -109,21 +115,22 @@ function obsoleteMessages(
   const reasons = new Map<number, string>();
   const lastCheck = exchanges.findLast(({ tool }) => tool === 'check');
   const passedAt = lastCheck?.ok === true ? lastCheck.at : -1;
+
   for (const [i, exchange] of exchanges.entries()) {
     if (exchange.step >= step - 1) break;
     const later = exchanges.slice(i + 1);
     const path = targetPath(exchange);
-    const usedAt =
-      (path === null ? undefined : later.findLast((each) => targetPath(each) === path)?.step) ??
-      exchange.step;
+    const lastUse = later.findLast((call) => path !== null && targetPath(call) === path);
+    const usedAt = (lastUse ?? exchange).step;
     if (!exchange.ok && exchange.at < passedAt) {
       reasons.set(exchange.at, 'this failed, and the checks have passed since');
-    } else if (later.some((each) => supersedes(each, exchange))) {
+    } else if (later.some((call) => supersedes(call, exchange))) {
       reasons.set(exchange.at, 'a later call has replaced this result');
     } else if (step - usedAt > EXPIRY_STEPS && exchange !== lastCheck) {
       reasons.set(exchange.at, `not used for ${EXPIRY_STEPS} steps; ask again if you need it`);
     }
   }
+
   const failedAt =
     exchanges.findLast(({ tool, ok, at }) => tool === 'check' && !ok && at < passedAt)?.at ?? -1;
   for (const [at, { role }] of messages.entries()) {
@@ -149,6 +156,7 @@ function supersedes(later: ToolExchange, earlier: ToolExchange): boolean {
       later.tool === earlier.tool && JSON.stringify(later.input) === JSON.stringify(earlier.input)
     );
   }
+
   if (targetPath(later) !== targetPath(earlier)) return false;
   if (later.tool === 'write' || later.tool === 'remove') return true;
   const was = lineRange(earlier);
@@ -179,25 +187,24 @@ function lineRange({ input }: ToolExchange): { readonly from: number; readonly t
 function withoutText(message: ModelMessage, why: string): ModelMessage {
   const note = `[dropped: ${why}]`;
   if (message.role === 'tool') {
-    const content = message.content.map((part) =>
-      part.type === 'tool-result' && JSON.stringify(part.output).length >= TEXT_CHARS_MIN
-        ? { ...part, output: { type: 'text' as const, value: note } }
-        : part,
-    );
-    return content.every((part, i) => part === message.content[i])
-      ? message
-      : { ...message, content };
+    const content = message.content.map((part) => {
+      if (part.type !== 'tool-result') return part;
+      if (JSON.stringify(part.output).length < TEXT_CHARS_MIN) return part;
+      return { ...part, output: { type: 'text' as const, value: note } };
+    });
+    const isUnchanged = content.every((part, i) => part === message.content[i]);
+    return isUnchanged ? message : { ...message, content };
   }
+
   if (message.role !== 'assistant' || typeof message.content === 'string') return message;
   const parts = message.content;
-  const content = parts.map((part) =>
-    (part.type === 'text' || part.type === 'reasoning') &&
-    part.providerOptions === undefined &&
-    part.text.length >= TEXT_CHARS_MIN
-      ? { ...part, text: note }
-      : part,
-  );
-  return content.every((part, i) => part === parts[i]) ? message : { ...message, content };
+  const content = parts.map((part) => {
+    if (part.type !== 'text' && part.type !== 'reasoning') return part;
+    if (part.providerOptions !== undefined || part.text.length < TEXT_CHARS_MIN) return part;
+    return { ...part, text: note };
+  });
+  const isUnchanged = content.every((part, i) => part === parts[i]);
+  return isUnchanged ? message : { ...message, content };
 }
 
 function messageChars(message: ModelMessage): number {

@@ -26,9 +26,7 @@ export function replaceText(
 ): EditResult {
   const exact = findSpans(text, old, /\r\n|[^]/g);
   const isExact = exact.length > 0;
-  const spans = isExact
-    ? exact
-    : findSpans(text, old, /\S/g).filter((span) => !span.some((at) => isInsideWord(text, at)));
+  const spans = isExact ? exact : findIgnoringWhitespace(text, old);
   if (spans.length === 0) return { kind: 'absent', nearest: nearestLine(text, old) };
   if (spans.length > 1 && !(all && isExact)) return { kind: 'ambiguous', count: spans.length };
 
@@ -67,7 +65,15 @@ export function withLineEndings(
 
 function lineEndingAt(text: string, position: number): string {
   const next = text.indexOf('\n', position);
-  return text[(next < 0 ? text.lastIndexOf('\n') : next) - 1] === '\r' ? '\r\n' : '\n';
+  const lineFeed = next < 0 ? text.lastIndexOf('\n') : next;
+  return text[lineFeed - 1] === '\r' ? '\r\n' : '\n';
+}
+
+/** Skips the matches that start or end inside a word. */
+function findIgnoringWhitespace(text: string, wanted: string): Span[] {
+  return findSpans(text, wanted, /\S/g).filter(
+    ([start, end]) => !isInsideWord(text, start) && !isInsideWord(text, end),
+  );
 }
 
 /** Compares only the matches of `unit`, each by its last character. */
@@ -83,12 +89,12 @@ function findSpans(text: string, wanted: string, unit: RegExp): Span[] {
 
   const spans: Span[] = [];
   if (needle === '') return spans;
-  for (
-    let at = haystack.indexOf(needle);
-    at >= 0;
-    at = haystack.indexOf(needle, at + needle.length)
-  ) {
-    spans.push([units[at]![0], units[at + needle.length - 1]![1]]);
+  let at = haystack.indexOf(needle);
+  while (at >= 0) {
+    const [start] = units[at]!;
+    const [, end] = units[at + needle.length - 1]!;
+    spans.push([start, end]);
+    at = haystack.indexOf(needle, at + needle.length);
   }
   return spans;
 }
@@ -99,7 +105,8 @@ function isInsideWord(text: string, position: number): boolean {
 
 function withIndentation(text: string, [start, end]: Span): Span {
   const lineStart = text.lastIndexOf('\n', start) + 1;
-  return [/^[ \t]*$/.test(text.slice(lineStart, start)) ? lineStart : start, end];
+  const startsLine = /^[ \t]*$/.test(text.slice(lineStart, start));
+  return [startsLine ? lineStart : start, end];
 }
 
 /** Gives the replacement the whitespace that the file has where the model wrote that of `old`. */
@@ -123,12 +130,16 @@ function reindent(found: string, old: string, replacement: string): string {
     }
 
     // A changed line follows the closest line of its depth, or else of a lesser one.
-    const [model] = [...aligned.slice(next), ...aligned.slice(0, next).toReversed(), pairs[0]!]
+    const closestFirst = [
+      ...aligned.slice(next),
+      ...aligned.slice(0, next).toReversed(),
+      pairs[0]!,
+    ];
+    const [reference] = closestFirst
       .filter((pair) => line.startsWith(indentation(pair.line)))
       .toSorted((a, b) => indentation(b.line).length - indentation(a.line).length);
-    return model === undefined
-      ? line
-      : indentation(model.inFile) + line.slice(indentation(model.line).length);
+    if (reference === undefined) return line;
+    return indentation(reference.inFile) + line.slice(indentation(reference.line).length);
   };
   return splitLines(replacement.replace(/^\s*\n/, '').trimEnd())
     .map(fitLine)

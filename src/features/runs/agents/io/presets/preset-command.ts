@@ -50,16 +50,12 @@ export function presetCommand(
   launch: PresetLaunchContext,
 ): { readonly argv: string[]; readonly env: Record<string, string> } {
   const flags = storedFlags(preset, agent.argv);
-  const env: Record<string, string> = {};
   const { budgetFlag, fileFlag, readFlag } = preset;
-  // Pass the remaining budget, unless the user's flags already set a lower cap. The last occurrence
-  // of the flag wins, so adding it would raise that cap. The comparison is negated because an
-  // absent flag gives NaN.
+  // If the user declared a token price, the program would still count at its own prices.
   if (
     budgetFlag !== undefined &&
-    !hasOwnTokenPrice(agent) && // the program would count at its own prices
-    (launch.usd === UNKNOWN_BUDGET || Number(launch.usd) > 0) &&
-    !(numericFlagValue(budgetFlag, flags) <= Number(launch.usd))
+    !hasOwnTokenPrice(agent) &&
+    passesBudget(budgetFlag, flags, launch.usd)
   ) {
     flags.push(budgetFlag, launch.usd);
   }
@@ -67,6 +63,8 @@ export function presetCommand(
   if (readFlag !== undefined) {
     flags.push(...(launch.attachments ?? []).map((file) => `${readFlag}=${file}`));
   }
+
+  const env: Record<string, string> = {};
   for (const option of preset.options) {
     if (!applies(option, launch) || isOverridden(option, flags)) continue;
     const args = option.args.map((argument) =>
@@ -75,6 +73,7 @@ export function presetCommand(
     // Unconditional defaults go before the user's flags, as in `presetArgv`.
     if (option.when === undefined) flags.unshift(...args);
     else flags.push(...args);
+
     Object.assign(env, option.env);
     const directory = launch.env['SKEIN_ATTACHMENTS'];
     if (directory === undefined) continue;
@@ -82,16 +81,21 @@ export function presetCommand(
       env[name] = value.replace('{attachments}', () => JSON.stringify(directory).slice(1, -1));
     }
   }
+
   const program = [agent.argv[0]!, ...preset.command.slice(1)];
-  return {
-    argv: [
-      ...program,
-      ...flags,
-      ...(launch.isResuming ? agent.resume : (preset.newSession ?? [])),
-      ...launch.message,
-    ],
-    env,
-  };
+  const session = launch.isResuming ? agent.resume : (preset.newSession ?? []);
+  return { argv: [...program, ...flags, ...session, ...launch.message], env };
+}
+
+/**
+ * Whether to pass the remaining budget. It is not passed if the user's flags already set a lower
+ * cap: the last occurrence of the flag wins, so adding it would raise that cap.
+ */
+function passesBudget(budgetFlag: string, flags: readonly string[], usd: string): boolean {
+  const hasBudget = usd === UNKNOWN_BUDGET || Number(usd) > 0;
+  // An absent flag gives NaN, so the comparison is false.
+  const hasLowerCap = numericFlagValue(budgetFlag, flags) <= Number(usd);
+  return hasBudget && !hasLowerCap;
 }
 
 /**
@@ -109,6 +113,7 @@ export function interactiveCommand(
       flags.splice(0, args.length);
     }
   }
+
   const launch = {
     message: [],
     sandbox,
@@ -157,22 +162,21 @@ function isOverridden(
   flags: readonly string[],
 ): boolean {
   const names = only ?? [...args.slice(0, 1).map((flag) => flag.split('=')[0]!), ...unless];
-  return names.some((name) =>
-    flags.some(
-      (flag) =>
-        flag === name ||
-        flag.startsWith(`${name}=`) ||
-        (name.length === 2 && flag.startsWith(name)) || // a short flag joined to its value, such as -sread-only
-        // A setting inside a flag's value, such as sandbox_mode in --config=sandbox_mode=read-only.
-        (!name.startsWith('-') && /^--[\w-]+=([^=]*)/.exec(flag)?.[1] === name),
-    ),
-  );
+  return names.some((name) => flags.some((flag) => flagSets(flag, name)));
+}
+
+function flagSets(flag: string, name: string): boolean {
+  if (flag === name || flag.startsWith(`${name}=`)) return true;
+  // A short flag joined to its value, such as -sread-only.
+  if (name.length === 2 && flag.startsWith(name)) return true;
+  // A setting inside a flag's value, such as sandbox_mode in --config=sandbox_mode=read-only.
+  return !name.startsWith('-') && /^--[\w-]+=([^=]*)/.exec(flag)?.[1] === name;
 }
 
 /** Returns the numeric value of the flag's last occurrence, or NaN if it is absent. */
 function numericFlagValue(name: string, flags: readonly string[]): number {
   const at = flags.findLastIndex((flag) => flag === name || flag.startsWith(`${name}=`));
-  return at < 0
-    ? Number.NaN
-    : Number(flags[at] === name ? flags[at + 1] : flags[at]!.slice(name.length + 1));
+  const flag = flags[at];
+  if (flag === undefined) return Number.NaN;
+  return Number(flag === name ? flags[at + 1] : flag.slice(name.length + 1));
 }

@@ -86,6 +86,7 @@ export function resolveAgent(request: AgentRequest, context: ResolveContext): Ag
   if (!answer.ok || request.state !== undefined || !['shell', 'acp'].includes(answer.agent.kind)) {
     return answer;
   }
+
   // If the command starts no known agent program directly, it may still be a wrapper script around
   // one. So any login folder that the user made readable is made writable too, by adding it to
   // `state`. A program that could read its login but not save it would use up the single-use
@@ -97,162 +98,139 @@ export function resolveAgent(request: AgentRequest, context: ResolveContext): Ag
 }
 
 function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentResolution {
-  const commonFields = {
-    name: request.name,
-    timeout: request.timeoutMs ?? DEFAULT_TIMEOUT_MS,
-    attemptPrice: request.attemptPrice,
-    resume: [] as string[],
-    usage: 'none' as const,
-    passEnv: [...request.passEnv],
-    network: false,
-    // Not restricted to the tasks of one goal.
-    only: null,
-    ...(request.state === undefined ? {} : { state: [...request.state] }),
+  for (const path of request.state ?? []) {
+    const problem = validateStatePath(path, context.env ?? {});
+    if (problem === null) continue;
+    return invalid(request, `state: ${problem}`, "name the agent's own folder, such as ~/.myagent");
+  }
+
+  const { spec } = request;
+  if (spec.startsWith('acp:')) return resolveAcp(request, context);
+  const preset = namedPreset(spec);
+  if (preset !== undefined) return resolvePreset(request, preset, context);
+  if (spec.startsWith('model:')) return resolveModel(request, context);
+  if (spec.startsWith('recorded:')) return resolveRecorded(request, context);
+  if (spec.startsWith('sh:')) return resolveShell(request, spec.slice('sh:'.length));
+  const isBareName = /^[A-Za-z][\w-]*$/.test(spec);
+  return isBareName ? unknownName(spec, context) : resolveShell(request, spec);
+}
+
+/**
+ * `claude --model haiku` is the preset with extra flags. If the text has a placeholder such as
+ * `{task}` or a variable such as `$SKEIN_TASK`, it is a custom shell command instead.
+ */
+function namedPreset(spec: string): Preset | undefined {
+  const isCustomCommand = spec.search(PLACEHOLDER) >= 0 || /\$(?:\{|SKEIN_)/.test(spec);
+  const [program = ''] = spec.trim().split(/\s/, 1);
+  return isCustomCommand ? undefined : findPreset(program);
+}
+
+function resolveAcp(request: AgentRequest, context: ResolveContext): AgentResolution {
+  const acp = parseAcpCommand(request, context);
+  if (!acp.ok) return acp;
+
+  const agent: work.AgentSpec = {
+    ...commonFields(request),
+    kind: 'acp',
+    argv: acp.argv,
+    resume: ['{session}'],
+    network: true,
   };
-  const rows =
-    request.tokenPrice === undefined
-      ? storedPrices(request.prices ?? {})
-      : storedOwnPrice(request.tokenPrice);
-  const prices = rows.length === 0 ? {} : { prices: rows };
-  const passedVariables = (preset: Preset | undefined): string[] => [
-    ...new Set([...credentialNames(preset, context.env ?? {}), ...request.passEnv]),
-  ];
-  const unknown = (what: string, next: string): AgentResolution => ({
-    ok: false,
-    kind: 'unknown',
-    what: `agent ${request.name}: ${what}`,
-    next,
-  });
-  const stateError = request.state
-    ?.map((path) => validateStatePath(path, context.env ?? {}))
-    .find((fault) => fault !== null);
-  if (stateError !== undefined) {
-    return unknown(`state: ${stateError}`, "name the agent's own folder, such as ~/.myagent");
-  }
-  if (request.spec.startsWith('acp:')) {
-    const acp = parseAcpCommand(request, context);
-    if (!acp.ok) return acp;
-    const agent = {
-      ...commonFields,
-      kind: 'acp' as const,
-      argv: acp.argv,
-      resume: ['{session}'],
-      network: true,
-    };
-    return {
-      ok: true,
-      agent: {
-        ...agent,
-        ...prices,
-        usage: 'acp-jsonl',
-        passEnv: passedVariables(presetForAgent(agent)),
-      },
-    };
-  }
-  // `claude --model haiku` is the preset with extra flags. If the text has a placeholder such as
-  // `{task}` or a variable such as `$SKEIN_TASK`, it is a custom shell command instead.
-  const isCustomCommand =
-    request.spec.search(PLACEHOLDER) >= 0 || /\$(?:\{|SKEIN_)/.test(request.spec);
-  const preset = isCustomCommand ? undefined : findPreset(request.spec.trim().split(/\s/, 1)[0]!);
-  if (preset !== undefined) {
-    const words = splitWords(request.spec);
-    if (words === null) {
-      return unknown(
-        `a quote is not closed in: ${request.spec}`,
-        'close it, or put a backslash before it',
-      );
-    }
-    // Skip the program's name, and its subcommand if the user wrote that too.
-    const flags = [...words.slice(words[1] === preset.command[1] ? 2 : 1), ...request.args];
-    // Reject a positional argument, which the program would mistake for its prompt. Only a preset
-    // with `fileFlag` (aider) accepts positional arguments, as file names.
-    const operand = flags.includes('--')
-      ? '--'
-      : preset.fileFlag === undefined && flags[0]?.startsWith('-') === false
-        ? flags[0]
-        : null;
-    if (operand !== null) {
-      return unknown(
-        `"${operand}" is not a flag, and ${preset.name} would not get the task`,
-        `give only flags after ${preset.name}, or write the whole command with {prompt} in it`,
-      );
-    }
-    if (findOnPath(preset.command[0]!, context.path) === null) {
-      const what = `agent ${request.name}: ${preset.command[0]} is not on PATH`;
-      return {
-        ok: false,
-        kind: 'missing',
-        what,
-        next: `install it: ${preset.install}; then ${preset.credentials}`,
-      };
-    }
-    const agent = {
-      ...commonFields,
-      kind: 'preset' as const,
-      argv: presetArgv(preset, flags),
-      resume: [...preset.resume],
-      network: true,
-    };
-    return {
-      ok: true,
-      agent: { ...agent, ...prices, usage: preset.usage, passEnv: passedVariables(preset) },
-    };
-  }
-  if (request.spec.startsWith('model:')) {
-    const answer = chooseModel(request.name, request.spec, request.model ?? DEFAULT_MODEL_OPTIONS, {
-      cwd: context.cwd,
-      env: context.env ?? {},
-    });
-    if (!answer.ok) return answer;
-    const passEnv = [...new Set([answer.model.keyFrom, ...request.passEnv])].filter(
-      (name) => name !== '',
+  const passEnv = passedVariables(request, presetForAgent(agent), context);
+  return { ok: true, agent: { ...agent, ...priceField(request), usage: 'acp-jsonl', passEnv } };
+}
+
+function resolvePreset(
+  request: AgentRequest,
+  preset: Preset,
+  context: ResolveContext,
+): AgentResolution {
+  const words = splitWords(request.spec);
+  if (words === null) {
+    return invalid(
+      request,
+      `a quote is not closed in: ${request.spec}`,
+      'close it, or put a backslash before it',
     );
-    return {
-      ok: true,
-      agent: {
-        ...commonFields,
-        ...prices,
-        kind: 'model',
-        argv: modelToArgv(answer.model),
-        usage: 'skein-jsonl',
-        passEnv,
-        network: true,
-      },
-    };
   }
-  if (request.spec.startsWith('recorded:')) {
-    const directory = resolve(context.cwd, request.spec.slice('recorded:'.length));
-    if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true) {
-      const what = `agent ${request.name}: there is no directory ${directory}`;
-      return {
-        ok: false,
-        kind: 'missing',
-        what,
-        next: 'put one <task-id>.patch per task there, as `git diff` prints them',
-      };
-    }
-    return {
-      ok: true,
-      agent: { ...commonFields, kind: 'recorded', argv: ['recorded', directory], attemptPrice: 0 },
-    };
-  }
-  const line = request.spec.startsWith('sh:') ? request.spec.slice('sh:'.length) : request.spec;
-  if (!request.spec.startsWith('sh:') && /^[A-Za-z][\w-]*$/.test(line)) {
-    const names = PRESETS.map((row) => row.name).join(', ');
-    const what = `agent "${line}" is not known: it is not a preset (${names}) and not defined under agents: in skein.yaml`;
-    const similar = nearest(
-      line.toLowerCase(),
-      PRESETS.map((row) => row.name),
+
+  // Skip the program's name, and its subcommand if the user wrote that too.
+  const flagsStart = words[1] === preset.command[1] ? 2 : 1;
+  const flags = [...words.slice(flagsStart), ...request.args];
+  const operand = findOperand(preset, flags);
+  if (operand !== null) {
+    return invalid(
+      request,
+      `"${operand}" is not a flag, and ${preset.name} would not get the task`,
+      `give only flags after ${preset.name}, or write the whole command with {prompt} in it`,
     );
-    const asProgram = `for a program of that name write --agent 'sh:${line}', or --agent 'acp:${line}' if it speaks the Agent Client Protocol`;
-    const isTypo = similar !== null && findOnPath(line, context.path) === null;
+  }
+  if (findOnPath(preset.command[0]!, context.path) === null) {
     return {
       ok: false,
-      kind: 'unknown',
-      what,
-      next: isTypo ? `did you mean --agent ${similar}?` : asProgram,
+      kind: 'missing',
+      what: `agent ${request.name}: ${preset.command[0]} is not on PATH`,
+      next: `install it: ${preset.install}; then ${preset.credentials}`,
     };
   }
+
+  const agent: work.AgentSpec = {
+    ...commonFields(request),
+    kind: 'preset',
+    argv: presetArgv(preset, flags),
+    resume: [...preset.resume],
+    network: true,
+    ...priceField(request),
+    usage: preset.usage,
+    passEnv: passedVariables(request, preset, context),
+  };
+  return { ok: true, agent };
+}
+
+/**
+ * Finds a positional argument, which the program would mistake for its prompt. Only a preset with
+ * `fileFlag` (aider) accepts positional arguments, as file names.
+ */
+function findOperand({ fileFlag }: Preset, flags: readonly string[]): string | null {
+  if (flags.includes('--')) return '--';
+  const [first] = flags;
+  if (first === undefined || first.startsWith('-') || fileFlag !== undefined) return null;
+  return first;
+}
+
+function resolveModel(request: AgentRequest, { cwd, env }: ResolveContext): AgentResolution {
+  const options = request.model ?? DEFAULT_MODEL_OPTIONS;
+  const answer = chooseModel(request.name, request.spec, options, { cwd, env: env ?? {} });
+  if (!answer.ok) return answer;
+
+  const variables = new Set([answer.model.keyFrom, ...request.passEnv]);
+  const agent: work.AgentSpec = {
+    ...commonFields(request),
+    ...priceField(request),
+    kind: 'model',
+    argv: modelToArgv(answer.model),
+    usage: 'skein-jsonl',
+    passEnv: [...variables].filter((name) => name !== ''),
+    network: true,
+  };
+  return { ok: true, agent };
+}
+
+function resolveRecorded(request: AgentRequest, { cwd }: ResolveContext): AgentResolution {
+  const directory = resolve(cwd, request.spec.slice('recorded:'.length));
+  if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true) {
+    return {
+      ok: false,
+      kind: 'missing',
+      what: `agent ${request.name}: there is no directory ${directory}`,
+      next: 'put one <task-id>.patch per task there, as `git diff` prints them',
+    };
+  }
+  const argv = ['recorded', directory];
+  return { ok: true, agent: { ...commonFields(request), kind: 'recorded', argv, attemptPrice: 0 } };
+}
+
+function resolveShell(request: AgentRequest, line: string): AgentResolution {
   if (line.trim() === '') {
     return {
       ok: false,
@@ -261,19 +239,64 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
       next: "write --agent 'sh:./fix.sh {task}'",
     };
   }
-  const command =
-    request.args.length === 0 ? line : `${line} ${request.args.map(shellWord).join(' ')}`;
+
+  const command = [line, ...request.args.map(shellWord)].join(' ');
   const inCode = placeholderInCode(command);
   if (inCode !== null) {
-    return unknown(
-      `${inCode.placeholder} is inside code that ${inCode.program} runs, so text from a task would be run too`,
-      `pass ${inCode.placeholder} as an argument of its own or on stdin, or read the variable SKEIN_${inCode.placeholder.slice(1, -1).toUpperCase()} in the code`,
+    const { placeholder, program } = inCode;
+    const variable = `SKEIN_${placeholder.slice(1, -1).toUpperCase()}`;
+    return invalid(
+      request,
+      `${placeholder} is inside code that ${program} runs, so text from a task would be run too`,
+      `pass ${placeholder} as an argument of its own or on stdin, or read the variable ${variable} in the code`,
     );
   }
-  return {
-    ok: true,
-    agent: { ...commonFields, kind: 'shell', argv: ['sh', '-c', command], network: true },
+  const argv = ['sh', '-c', command];
+  return { ok: true, agent: { ...commonFields(request), kind: 'shell', argv, network: true } };
+}
+
+function unknownName(name: string, { path }: ResolveContext): AgentResolution {
+  const presetNames = PRESETS.map((preset) => preset.name);
+  const what = `agent "${name}" is not known: it is not a preset (${presetNames.join(', ')}) and not defined under agents: in skein.yaml`;
+
+  const similar = nearest(name.toLowerCase(), presetNames);
+  const isTypo = similar !== null && findOnPath(name, path) === null;
+  const asProgram = `for a program of that name write --agent 'sh:${name}', or --agent 'acp:${name}' if it speaks the Agent Client Protocol`;
+  const next = isTypo ? `did you mean --agent ${similar}?` : asProgram;
+  return { ok: false, kind: 'unknown', what, next };
+}
+
+function invalid({ name }: AgentRequest, what: string, next: string): AgentResolution {
+  return { ok: false, kind: 'unknown', what: `agent ${name}: ${what}`, next };
+}
+
+/** The defaults for every kind of agent. The spec is stored, so an unset field is left out. */
+function commonFields(request: AgentRequest): Omit<work.AgentSpec, 'kind' | 'argv'> {
+  const fields = {
+    name: request.name,
+    timeout: request.timeoutMs ?? DEFAULT_TIMEOUT_MS,
+    attemptPrice: request.attemptPrice,
+    resume: [],
+    usage: 'none' as const,
+    passEnv: [...request.passEnv],
+    network: false,
+    // Not restricted to the tasks of one goal.
+    only: null,
   };
+  return request.state === undefined ? fields : { ...fields, state: [...request.state] };
+}
+
+function priceField({ tokenPrice, prices }: AgentRequest): Pick<work.AgentSpec, 'prices'> {
+  const rows = tokenPrice === undefined ? storedPrices(prices ?? {}) : storedOwnPrice(tokenPrice);
+  return rows.length === 0 ? {} : { prices: rows };
+}
+
+function passedVariables(
+  request: AgentRequest,
+  preset: Preset | undefined,
+  { env }: ResolveContext,
+): string[] {
+  return [...new Set([...credentialNames(preset, env ?? {}), ...request.passEnv])];
 }
 
 /**
@@ -284,20 +307,24 @@ export function unusableProgramNotes(
   { name, kind, argv }: work.AgentSpec,
   repository: string,
 ): string[] {
-  const [program = ''] = (kind === 'shell' ? splitWords(argv.at(-1)!) : null) ?? [];
+  if (kind !== 'shell') return [];
+  const [program = ''] = splitWords(argv.at(-1)!) ?? [];
   if (!program.includes('/')) return [];
   const path = resolve(repository, program);
   if (!existsSync(path) || (statSync(path).mode & 0o111) !== 0) return [];
+
+  const andCommit = isAbsolute(program) ? '' : ' and commit it';
   return [
-    `agent ${name}: ${program} is not executable, so every attempt will fail; run chmod +x ${shellWord(program)}${isAbsolute(program) ? '' : ' and commit it'}`,
+    `agent ${name}: ${program} is not executable, so every attempt will fail; run chmod +x ${shellWord(program)}${andCommit}`,
   ];
 }
 
 /** Lists the presets whose program is on PATH, in table order, each with its command line. */
 export function agentsOnPath(path: string): readonly { name: string; command: string }[] {
-  return PRESETS.filter((row) => findOnPath(row.command[0]!, path) !== null).map((row) => ({
-    name: row.name,
-    command: presetArgv(row, []).map(shellWord).join(' '),
+  const installed = PRESETS.filter(({ command }) => findOnPath(command[0]!, path) !== null);
+  return installed.map((preset) => ({
+    name: preset.name,
+    command: presetArgv(preset, []).map(shellWord).join(' '),
   }));
 }
 
