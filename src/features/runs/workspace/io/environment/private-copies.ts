@@ -127,8 +127,11 @@ export class PrivateCopies {
     this.#set = join(realpathSync.native(checkout.prepared), 'copies', setName(checkout.clone));
     const ready = join(this.#set, 'ready');
     if (entryAt(ready) === null) return;
-    if (isResumed) for (const path of readText(ready).match(/[^\0]+/g) ?? []) this.#ready.add(path);
-    else rmSync(ready);
+    if (isResumed) {
+      for (const path of readText(ready).match(/[^\0]+/g) ?? []) this.#ready.add(path);
+    } else {
+      rmSync(ready);
+    }
   }
 
   /** The copies in use, which the checkout's programs may write to. */
@@ -146,8 +149,8 @@ export class PrivateCopies {
    */
   async directory(path: string): Promise<string> {
     const top = this.#checkout.repository;
-    const key =
-      path !== top && within(path, top) ? join('tree', relative(top, path)) : join('outside', path);
+    const isInRepository = path !== top && within(path, top);
+    const key = isInRepository ? join('tree', relative(top, path)) : join('outside', path);
     await this.#copy(path, key, top);
     return join(this.#set, key);
   }
@@ -206,20 +209,21 @@ export class PrivateCopies {
     inCheckout?: string,
   ): Promise<void> {
     if ([...this.#ready].some((ready) => within(key, ready))) return;
-    const state = (this.#state ??= await acquireSet(this.#set, this.#checkout.clone));
+    this.#state ??= await acquireSet(this.#set, this.#checkout.clone);
+    const state = this.#state;
+
     let parent = this.#set;
     for (const name of dirname(key).split('/')) {
-      await ensureUsableDirectory((parent = join(parent, name)));
+      parent = join(parent, name);
+      await ensureUsableDirectory(parent);
     }
+
     const from = realpathSync.native(path);
     const to = inCheckout ?? join(this.#set, key);
     if (inCheckout !== undefined) move(join(this.#set, key), inCheckout);
-    state[key] = await mirror(
-      from,
-      to,
-      state[key] ?? {},
-      this.#rules({ path, from, to, top, linked }),
-    );
+    const rules = this.#rules({ path, from, to, top, linked });
+    state[key] = await mirror(from, to, state[key] ?? {}, rules);
+
     if (inCheckout === undefined) this.#ready.add(key);
     writeFileSync(join(this.#set, 'state.json'), JSON.stringify(state));
     writeFileSync(join(this.#set, 'ready'), [...this.#ready].join('\0'));
@@ -247,58 +251,55 @@ export class PrivateCopies {
     // Maps a link target inside the repository to its counterpart for this checkout. Returns null
     // for any other target.
     const inRepository = (target: string): string | null => {
-      const base = [top, repository].find((each) => within(target, each));
+      const base = [top, repository].find((root) => within(target, root));
       return base === undefined ? null : join(clone, relative(base, target));
     };
-    // The launchers of a pnpm workspace's member also name the root's `node_modules`.
+
     const moved = new Map([
       [path, to],
       [from, to],
-      ...(within(to, clone) ? [[top, clone] as const] : []),
     ]);
+    // The launchers of a pnpm workspace's member also name the root's `node_modules`.
+    if (within(to, clone)) moved.set(top, clone);
     const movedPattern = new RegExp(
       `(?:${[...moved.keys()].map(escapeRegExp).join('|')})(?![\\w.-])`,
       'g',
     );
+    const adaptLauncher = (text: string): string => {
+      const relocated = text.replaceAll(movedPattern, (original) => moved.get(original)!);
+      return withUsableShebang(relocated, to);
+    };
+    const launcherDirectory = isVirtualEnv ? 'bin' : '.bin';
+
     return {
       link: (sourcePath, destination, target) => {
         if (within(target, from)) {
           return relative(dirname(destination), join(to, relative(from, target))) || '.';
         }
+
         const real = realPath(sourcePath);
-        const found = real === null ? null : statSync(real);
+        const isFile = real !== null && statSync(real).isFile();
         // Keep the link to the Python interpreter, which locates its libraries relative to its real
         // path.
-        if (
-          isVirtualEnv &&
-          found?.isFile() === true &&
+        const isPython =
           dirname(sourcePath) === join(from, 'bin') &&
-          /^(?:python|pypy)/.test(basename(sourcePath))
-        ) {
-          return target;
-        }
+          /^(?:python|pypy)/.test(basename(sourcePath));
+        if (isVirtualEnv && isFile && isPython) return target;
+
         const redirected = inRepository(target) ?? inRepository(real ?? target);
         if (redirected !== null) return relative(dirname(destination), redirected) || '.';
         // Point a dangling link into the set, since writing through it would otherwise create its
         // target among the user's files.
         if (real === null) return join(this.#set, 'outside', target);
         // Null makes `mirror` copy the linked file in place of the link.
-        return found!.isFile() && !real.includes('/node_modules/')
-          ? null
-          : this.#externalCopyPath(real, linked);
+        if (isFile && !real.includes('/node_modules/')) return null;
+        return this.#externalCopyPath(real, linked);
       },
-      skips: (inner) =>
-        enclosesRepository
-          ? !VIRTUAL_ENV_PARTS.test(inner)
-          : inner === '.git' || (basename(path) === 'node_modules' && TOOL_CACHES.has(inner)),
-      launchers: (directory) =>
-        directory === (isVirtualEnv ? 'bin' : '.bin')
-          ? (text) =>
-              withUsableShebang(
-                text.replaceAll(movedPattern, (original) => moved.get(original)!),
-                to,
-              )
-          : null,
+      skips: (inner) => {
+        if (enclosesRepository) return !VIRTUAL_ENV_PARTS.test(inner);
+        return inner === '.git' || (basename(path) === 'node_modules' && TOOL_CACHES.has(inner));
+      },
+      launchers: (directory) => (directory === launcherDirectory ? adaptLauncher : null),
     };
   }
 
@@ -337,13 +338,13 @@ const setName = (clone: string): string =>
  */
 function withUsableShebang(text: string, directory: string): string {
   if (!text.startsWith(`#!${directory}/`)) return text;
-  const [line = '', program = '', options = ''] =
-    /^(\S*)(.*)/.exec(text.slice(2 + directory.length)) ?? [];
-  if (!/\s/.test(directory) && Buffer.byteLength(`#!${directory}${line}`) <= SHEBANG_BYTES_MAX) {
-    return text;
-  }
+  const rest = text.slice(`#!${directory}`.length);
+  const [line = '', program = '', options = ''] = /^(\S*)(.*)/.exec(rest) ?? [];
+  const isShortEnough = Buffer.byteLength(`#!${directory}${line}`) <= SHEBANG_BYTES_MAX;
+  if (isShortEnough && !/\s/.test(directory)) return text;
+
   const quoted = `"${(directory + program).replaceAll(/["$`\\]/g, '\\$&')}"`;
-  return `#!/bin/sh\n'''exec' ${quoted}${options} "$0" "$@"\n' '''${text.slice(2 + directory.length + line.length)}`;
+  return `#!/bin/sh\n'''exec' ${quoted}${options} "$0" "$@"\n' '''${rest.slice(line.length)}`;
 }
 
 /**
@@ -359,6 +360,7 @@ async function acquireSet(set: string, clone: string): Promise<Record<string, Si
     name,
     usedAt: entryAt(join(pool, name, 'owner'))?.mtimeMs ?? 0,
   }));
+
   for (const { name, usedAt } of others.toSorted((a, b) => b.usedAt - a.usedAt)) {
     const other = join(pool, name);
     const owner = readText(join(pool, name, 'owner'));
@@ -367,21 +369,22 @@ async function acquireSet(set: string, clone: string): Promise<Record<string, Si
     // that happened.
     const isOwned = setName(owner) === name;
     if (other === set || (isOwned && existsSync(owner))) continue;
-    const ageMs = Date.now() - (isOwned ? usedAt : (entryAt(other)?.ctimeMs ?? Date.now()));
-    // Take over the set if there is none yet. Otherwise mark it for removal if it is old, or else
-    // leave it.
-    const to =
-      isOwned && !existsSync(set)
-        ? set
-        : ageMs > UNUSED_MS_MAX
-          ? join(pool, `removed-${setName(name)}`)
-          : null;
-    // The move fails if another process renamed this set first.
-    if (to !== null && move(other, to) && to !== set) abandoned.push(to);
+
+    // Take over the set if there is none yet. Otherwise mark it for removal if it is old. A move
+    // fails if another process renamed the set first.
+    const lastUsedAt = isOwned ? usedAt : (entryAt(other)?.ctimeMs ?? Date.now());
+    if (isOwned && !existsSync(set)) {
+      move(other, set);
+    } else if (Date.now() - lastUsedAt > UNUSED_MS_MAX) {
+      const removed = join(pool, `removed-${setName(name)}`);
+      if (move(other, removed)) abandoned.push(removed);
+    }
   }
+
   mkdirSync(set, { recursive: true });
   writeFileSync(join(set, 'owner'), clone);
   for (const path of abandoned) await removeTree(path).catch(() => undefined);
+
   try {
     return JSON.parse(readText(join(set, 'state.json'))) as Record<string, Signatures>;
   } catch {

@@ -51,10 +51,12 @@ export async function ownRefs(io: GitIo, top: string): Promise<Refs> {
 }
 
 function parseRefs(text: string): Refs {
-  const lines = text.split('\n').map((line) => /^([0-9a-f]{40,64}) (\S+)$/.exec(line));
-  return new Map(
-    lines.flatMap((line) => (line !== null && isOwnRef(line[2]!) ? [[line[2]!, line[1]!]] : [])),
-  );
+  const refs: Refs = new Map();
+  for (const line of text.split('\n')) {
+    const [, id, ref] = /^([0-9a-f]{40,64}) (\S+)$/.exec(line) ?? [];
+    if (id !== undefined && ref !== undefined && isOwnRef(ref)) refs.set(ref, id);
+  }
+  return refs;
 }
 
 /**
@@ -69,25 +71,26 @@ export async function bundleRefs(
 ): Promise<Refs> {
   const options = await commonDirOptions(io, top);
   const excluding = (ids: readonly string[]): string => ids.map((id) => `^${id}\n`).join('');
-  // History may have been deleted since `known` was listed.
-  const types =
-    known.length === 0
-      ? ''
-      : await gitOk(io, ['cat-file', '--batch-check'], {
-          ...options,
-          stdin: `${known.join('\n')}\n`,
-        });
-  const bases = types.split('\n').flatMap((line) => /^([0-9a-f]+) commit /.exec(line)?.[1] ?? []);
   const hasObjectsBeyond = async (refs: Refs, ids: readonly string[]): Promise<boolean> => {
     const stdin = [...refs.values()].map((id) => `${id}\n`).join('') + excluding(ids);
-    return (
-      (
-        await gitOk(io, ['rev-list', '--objects', '--count', '--stdin'], { ...options, stdin })
-      ).trim() !== '0'
-    );
+    const count = await gitOk(io, ['rev-list', '--objects', '--count', '--stdin'], {
+      ...options,
+      stdin,
+    });
+    return count.trim() !== '0';
   };
+
+  // History may have been deleted since `known` was listed.
+  let bases: string[] = [];
+  if (known.length > 0) {
+    const stdin = `${known.join('\n')}\n`;
+    const types = await gitOk(io, ['cat-file', '--batch-check'], { ...options, stdin });
+    bases = types.split('\n').flatMap((line) => /^([0-9a-f]+) commit /.exec(line)?.[1] ?? []);
+  }
   const refs = await ownRefs(io, top);
-  if (refs.size === 0 || (bases.length > 0 && !(await hasObjectsBeyond(refs, bases)))) return refs;
+  if (refs.size === 0) return refs;
+  if (bases.length > 0 && !(await hasObjectsBeyond(refs, bases))) return refs;
+
   const globs = [
     `--exclude=${RESTORING_REF}`,
     ...OWN_REF_PREFIXES.map((name) => `--glob=${name}*`),
@@ -99,12 +102,12 @@ export async function bundleRefs(
   });
   const heads = parseRefs(await gitOk(io, ['bundle', 'list-heads', file], options));
   if (bases.length === 0) return heads;
+
   // A bundle does not list the refs that have nothing new. One of them may have been reset or
   // deleted since it was read.
   const all = new Map([...refs, ...heads]);
-  return (await hasObjectsBeyond(all, [...bases, ...heads.values()]))
-    ? bundleRefs(io, top, file)
-    : all;
+  const isIncomplete = await hasObjectsBeyond(all, [...bases, ...heads.values()]);
+  return isIncomplete ? bundleRefs(io, top, file) : all;
 }
 
 /**

@@ -5,7 +5,7 @@
  */
 import { type HookName, findCommitHooks, runAsUser, withHookCheckout } from './commit-hooks.ts';
 import { type CommitText, commitId, readCommit, trailers, writeCommit } from './commits.ts';
-import { type GitIo, repositoryAt } from './git.ts';
+import { type GitIo, type Repository, repositoryAt } from './git.ts';
 import { parseLandingKeys } from './landing.ts';
 import type { LandPlan, LandRefusal } from './land-on-user-branch.ts';
 import { commitAsUser } from './user-commits.ts';
@@ -28,6 +28,9 @@ export interface CommitRules {
   readonly reword?: ((task: string, message: string) => string) | undefined;
 }
 
+/** A commit of the plan before the hooks and signing. `parent` is its first parent. */
+type Draft = CommitText & { readonly task: string; readonly parent: string };
+
 /**
  * Returns the plan with its final commits and notes for the user, or a refusal if a hook or signing
  * failed.
@@ -39,25 +42,8 @@ export async function applyCommitRules(
   rules: CommitRules,
 ): Promise<(LandPlan & { readonly notes: readonly string[] }) | LandRefusal> {
   const repository = await repositoryAt(io, top);
-  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
-  // In the plan, `was` is a task's commit on the run's branch, and `commit` is its counterpart for
-  // the user's branch.
-  const drafts: (CommitText & { readonly task: string; readonly parent: string })[] = [];
-  for (const [i, { task, was, commit }] of plan.commits.entries()) {
-    const before = await readCommit(io, was, inside);
-    const draft = await readCommit(io, commit, inside);
-    const rebased =
-      before.tree === draft.tree
-        ? undefined
-        : rules.rebased?.({ ...draft, task }, plan.commits.length - 1 - i);
-    const message = rebased ?? draft.message;
-    drafts.push({
-      ...draft,
-      task,
-      parent: draft.parents[0]!,
-      message: rules.reword?.(task, message) ?? message,
-    });
-  }
+  const drafts = await draftCommits(io, repository, plan, rules);
+
   const notes: string[] = [];
   let messages: readonly string[] = drafts.map(({ message }) => message);
   const hooks = await findCommitHooks(io, repository);
@@ -85,6 +71,7 @@ export async function applyCommitRules(
         paths: hookOutcome.lines,
       };
     }
+
     messages = hookOutcome.messages.map((message, i) =>
       withSkeinTrailers(message, drafts[i]!.message),
     );
@@ -95,6 +82,7 @@ export async function applyCommitRules(
       );
     }
   }
+
   const setting = await runAsUser(io, top, [
     'config',
     '--type=bool',
@@ -103,34 +91,61 @@ export async function applyCommitRules(
   ]);
   if (setting.exitCode !== 0) return signingRefusal(setting.stderr.toString().trim().split('\n'));
   const signs = setting.stdout.toString().trim() === 'true';
+
   // Rebuild the chain of commits with their final messages. A commit whose id is unchanged already
   // exists and is not written again.
   let parent = plan.from;
   const commits: LandPlan['commits'][number][] = [];
   for (const [i, draft] of drafts.entries()) {
+    const planned = plan.commits[i]!;
     const text = { ...draft, parents: [parent, ...draft.parents.slice(1)], message: messages[i]! };
     if (signs) {
       const signed = await commitAsUser(io, top, text, { signs, keepsAuthor: true });
       if (!signed.ok) return signingRefusal(signed.problem.details);
       parent = signed.value;
     } else {
-      parent =
-        commitId(text) === plan.commits[i]!.commit
-          ? commitId(text)
-          : await writeCommit(repository.objects, text);
+      const id = commitId(text);
+      parent = id === planned.commit ? id : await writeCommit(repository.objects, text);
     }
-    commits.push({ ...plan.commits[i]!, commit: parent });
+    commits.push({ ...planned, commit: parent });
   }
+
   if (signs) notes.push('every commit is signed (commit.gpgSign), with you as its committer');
   const kind = commits.every(({ was, commit }) => was === commit) ? 'fastForward' : 'rebase';
   return { ...plan, kind, to: parent, commits, notes };
 }
 
+/** Reads the commits of the plan, and gives them the messages that the rules ask for. */
+async function draftCommits(
+  io: GitIo,
+  repository: Repository,
+  plan: LandPlan,
+  rules: CommitRules,
+): Promise<Draft[]> {
+  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
+  const drafts: Draft[] = [];
+  // In the plan, `was` is a task's commit on the run's branch, and `commit` is its counterpart for
+  // the user's branch.
+  for (const [i, { task, was, commit }] of plan.commits.entries()) {
+    const before = await readCommit(io, was, inside);
+    const draft = await readCommit(io, commit, inside);
+
+    let { message } = draft;
+    if (before.tree !== draft.tree) {
+      message = rules.rebased?.({ ...draft, task }, plan.commits.length - 1 - i) ?? message;
+    }
+    message = rules.reword?.(task, message) ?? message;
+    drafts.push({ ...draft, task, parent: draft.parents[0]!, message });
+  }
+  return drafts;
+}
+
 function remedyFor(hook: HookName): string {
   const skip = '`skein land --no-verify` skips the hooks';
-  return hook === 'pre-commit'
-    ? `add the hook's command to \`checks:\` in skein.yaml, so that agents must pass it; ${skip}`
-    : `give another message, for example \`skein land -m 'feat: {title}'\`, and set \`commit-message\` in skein.yaml for later runs; ${skip}`;
+  if (hook === 'pre-commit') {
+    return `add the hook's command to \`checks:\` in skein.yaml, so that agents must pass it; ${skip}`;
+  }
+  return `give another message, for example \`skein land -m 'feat: {title}'\`, and set \`commit-message\` in skein.yaml for later runs; ${skip}`;
 }
 
 function signingRefusal(output: readonly string[]): LandRefusal {
@@ -150,8 +165,9 @@ function signingRefusal(output: readonly string[]): LandRefusal {
 function withSkeinTrailers(message: string, original: string): string {
   const hasIdentity =
     trailers(message, 'Skein-Identity').join() === trailers(original, 'Skein-Identity').join();
-  if (hasIdentity && parseLandingKeys(message).at(-1) === parseLandingKeys(original).at(-1)) {
-    return message;
-  }
-  return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task|Identity): (?:.*\\\n)*.*\n/gm)?.join('') ?? ''}`;
+  const hasKey = parseLandingKeys(message).at(-1) === parseLandingKeys(original).at(-1);
+  if (hasIdentity && hasKey) return message;
+
+  const lines = original.match(/^Skein-(?:Run|Task|Identity): (?:.*\\\n)*.*\n/gm) ?? [];
+  return `${message.trimEnd()}\n\n${lines.join('')}`;
 }

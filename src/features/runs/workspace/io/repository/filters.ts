@@ -68,12 +68,10 @@ export async function readCheckoutSettings(
     cwd: repository.top,
     asUser: true,
   });
-  const values = new Map(
-    [...out.matchAll(/([^\0\n]+)(?:\n([^\0]*))?\0/g)].map(([, key, value = 'true']) => [
-      key!,
-      value,
-    ]),
-  );
+  const values = new Map<string, string>();
+  for (const [, key = '', value = 'true'] of out.matchAll(/([^\0\n]+)(?:\n([^\0]*))?\0/g)) {
+    values.set(key, value);
+  }
   configured.set(repository, values);
   return values;
 }
@@ -83,22 +81,24 @@ export async function readConversions(io: GitIo, repository: Repository): Promis
   const drivers = new Map<string, Driver>();
   for (const [key, value] of values) {
     const [, name, part] = /^filter\.(.*)\.(\w+)$/.exec(key) ?? [];
-    if (name !== undefined && value !== '') {
-      drivers.set(name, { ...drivers.get(name), [part!]: value });
-    }
+    if (name === undefined || part === undefined || value === '') continue;
+    drivers.set(name, { ...drivers.get(name), [part]: value });
   }
   for (const [name, { clean, smudge, process }] of drivers) {
     if ((clean ?? smudge ?? process) === undefined) drivers.delete(name);
   }
+
   const globalFile = await globalFilePath(io, repository, 'core.attributesfile', 'attributes');
   const global = readFileIfPresent(globalFile);
   const attributes = readFileIfPresent(join(repository.commonDir, 'info', 'attributes'));
-  const lineEndings = ['core.autocrlf', 'core.eol'].flatMap((key) =>
-    values.has(key) ? [`${key}=${values.get(key)}`] : [],
-  );
+  const settings = ['core.autocrlf', 'core.eol']
+    .filter((key) => values.has(key))
+    .map((key) => `${key}=${values.get(key)}`);
+  if (global !== '') settings.push(`core.attributesFile=${globalFile}`);
+
   return {
     drivers,
-    settings: [...lineEndings, ...(global === '' ? [] : [`core.attributesFile=${globalFile}`])],
+    settings,
     attributes,
     assignsFilters: mentionsFilter(global) || mentionsFilter(attributes),
     lfsStore: resolve(repository.commonDir, values.get('lfs.storage') || 'lfs'),
@@ -127,9 +127,11 @@ async function globalFilePath(
   }
   if (!/^(?:~|%\(prefix\))/.test(value)) return resolve(repository.top, value);
   // Only git can expand `~user` and `%(prefix)`.
-  return (
-    await git(io, ['config', '--type=path', key], { cwd: repository.top, asUser: true })
-  ).out.trimEnd();
+  const { out } = await git(io, ['config', '--type=path', key], {
+    cwd: repository.top,
+    asUser: true,
+  });
+  return out.trimEnd();
 }
 
 export const mentionsFilter = (attributes: string): boolean => attributes.includes('filter=');
@@ -144,14 +146,15 @@ export async function filtersByPath(
   paths: readonly string[],
 ): Promise<ReadonlyMap<string, string>> {
   const stdin = paths.map((path) => `${path}\0`).join('');
-  const parts = (
-    await gitOk(io, ['check-attr', '--cached', '--stdin', '-z', 'filter'], { ...options, stdin })
-  ).split('\0');
+  const command = ['check-attr', '--cached', '--stdin', '-z', 'filter'];
+  const fields = (await gitOk(io, command, { ...options, stdin })).split('\0');
+
+  // Each record has three fields: the path, the attribute's name and its value.
   const filters = new Map<string, string>();
-  for (let at = 0; at + 2 < parts.length; at += 3) {
-    if (!['unspecified', 'unset', 'set'].includes(parts[at + 2]!)) {
-      filters.set(parts[at]!, parts[at + 2]!);
-    }
+  for (let at = 0; at + 2 < fields.length; at += 3) {
+    const path = fields[at]!;
+    const value = fields[at + 2]!;
+    if (!['unspecified', 'unset', 'set'].includes(value)) filters.set(path, value);
   }
   return filters;
 }
@@ -176,6 +179,7 @@ export function withFilters(
     );
     return [...commands, `filter.${name}.required=${required}`];
   });
+
   // Use the user's LFS store. The dummy URL keeps Git LFS from downloading.
   const lfs = [
     `lfs.storage=${conversions.lfsStore}`,
@@ -199,14 +203,14 @@ export function filterSections(
   conversions: Conversions,
   names: Iterable<string>,
 ): string {
-  return [...new Set(names)]
-    .flatMap((name) => [
-      `[filter ${quoteGitValue(name)}]\n`,
-      ...filterCommands(repository, conversions.drivers.get(name) ?? {}).map(
-        ([part, command]) => `\t${part} = ${quoteGitValue(command)}\n`,
-      ),
-    ])
-    .join('');
+  let text = '';
+  for (const name of new Set(names)) {
+    text += `[filter ${quoteGitValue(name)}]\n`;
+    for (const [part, command] of filterCommands(repository, conversions.drivers.get(name) ?? {})) {
+      text += `\t${part} = ${quoteGitValue(command)}\n`;
+    }
+  }
+  return text;
 }
 
 /**
@@ -214,7 +218,9 @@ export function filterSections(
  * undefined.
  */
 export function attributeLine(path: string, filter: string | undefined): string {
-  return `${quoteGitValue(`/${path.replaceAll(/[\\*?[\]]/g, '\\$&')}`)} ${filter === undefined ? '!filter' : `filter=${filter}`}\n`;
+  const pattern = `/${path.replaceAll(/[\\*?[\]]/g, '\\$&')}`;
+  const attribute = filter === undefined ? '!filter' : `filter=${filter}`;
+  return `${quoteGitValue(pattern)} ${attribute}\n`;
 }
 
 /**
@@ -226,22 +232,17 @@ export function lacksLfsContent(conversions: Conversions, filter: string, file: 
   const start = readFileStart(file);
   if (!start.startsWith(POINTER_START)) return false;
   const oid = POINTER.exec(start)?.[1];
-  return (
-    oid === undefined ||
-    !existsSync(join(conversions.lfsStore, 'objects', oid.slice(0, 2), oid.slice(2, 4), oid))
-  );
+  if (oid === undefined) return true;
+  return !existsSync(join(conversions.lfsStore, 'objects', oid.slice(0, 2), oid.slice(2, 4), oid));
 }
 
 /**
  * Returns the error message, with a fix, for a filter that is assigned to files but not configured.
  */
 export function unconfiguredFilterMessage(filter: string): string {
-  const remedy =
-    filter === 'lfs'
-      ? 'run `git lfs install`'
-      : filter.startsWith('git-crypt')
-        ? 'run `git-crypt unlock`'
-        : `set \`git config filter.${filter}.clean\``;
+  let remedy = `set \`git config filter.${filter}.clean\``;
+  if (filter === 'lfs') remedy = 'run `git lfs install`';
+  else if (filter.startsWith('git-crypt')) remedy = 'run `git-crypt unlock`';
   return `the git filter "${filter}" is not configured in this repository; ${remedy}`;
 }
 
@@ -257,13 +258,12 @@ function filterCommands(
   repository: Repository,
   driver: Driver,
 ): readonly (readonly [part: string, command: string])[] {
-  const exports = ['GIT_CONFIG_GLOBAL', 'GIT_CONFIG_SYSTEM', 'GIT_CONFIG_NOSYSTEM'].flatMap(
-    (name) => {
-      const value = process.env[name];
-      return value === undefined ? [] : [`export ${name}=${singleQuoted(value)}; `];
-    },
-  );
-  const enter = `cd ${singleQuoted(repository.top)} || exit; unset ${ISOLATION_VARIABLES}; ${exports.join('')}`;
+  let enter = `cd ${singleQuoted(repository.top)} || exit; unset ${ISOLATION_VARIABLES}; `;
+  for (const name of ['GIT_CONFIG_GLOBAL', 'GIT_CONFIG_SYSTEM', 'GIT_CONFIG_NOSYSTEM']) {
+    const value = process.env[name];
+    if (value !== undefined) enter += `export ${name}=${singleQuoted(value)}; `;
+  }
+
   return (['clean', 'smudge', 'process'] as const).flatMap((part) => {
     const command = driver[part];
     if (command === undefined) return [];
@@ -271,9 +271,8 @@ function filterCommands(
     // the file in the current directory. `--skip` is removed, since it would leave pointers in
     // place of the content.
     if (isLfs(driver)) return [[part, command.replace(/ --skip\b/, '')] as const];
-    return [
-      [part, `${part === 'process' ? enter : enter.replaceAll('%', '%%')}${command}`] as const,
-    ];
+    const prefix = part === 'process' ? enter : enter.replaceAll('%', '%%');
+    return [[part, prefix + command] as const];
   });
 }
 

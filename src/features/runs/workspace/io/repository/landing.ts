@@ -1,14 +1,15 @@
 /**
- * Lands checked changes by moving the run's branch. The ref update is the commit point: before it
- * nothing has landed, and after it the whole batch has. Recovery after a crash reads the ref to
- * tell which. This file never touches a working tree or any of the user's refs.
+ * Makes checked changes ready by moving the run's branch, which the code calls a landing. The ref
+ * update is the commit point: before it no change is ready, and after it the whole batch is.
+ * Recovery after a crash reads the ref to tell which. This file never touches a working tree or any
+ * of the user's refs.
  *
  * In the payload, `chain` is the batch: one checked commit per task, oldest first, each on top of
  * the previous one. `commit` is the last of them, and `expected` is the commit at which the branch
  * should still be.
  *
  *   verified ──▶ (update-ref, durable) ──▶ ref moved ──▶ done
- *     └ crash: nothing landed, run again      └ crash: landed; running again returns `already`
+ *     └ crash: nothing is ready, run again    └ crash: ready; running again returns `already`
  */
 import type { work } from '../../../contracts/index.ts';
 import { ActivityError, type ActivityFunction } from '../../../../../runtime/embedded/activity.ts';
@@ -52,6 +53,7 @@ export function landActivity(
     const repository = await repositoryAt(io, payload.repository);
     const { branch, expected, chain } = payload;
     const finalCommits = await buildFinalCommits(io, repository, payload);
+
     // This is only an early check. The compare-and-swap below handles any change after it.
     const found = await readRef(io, repository, branch);
     if (found !== expected) return resolveMovedBranch(io, repository, payload, finalCommits, found);
@@ -63,21 +65,17 @@ export function landActivity(
         { retryable: true },
       );
     }
+
     const commits = await writeFinalCommits(io, repository, payload, finalCommits);
     const commit = commits.at(-1)!;
     await options.checkpoint?.('verified');
-    const reflogMessage = `land ${chain.map((one) => `${one.task} ${one.fence}`).join(', ')}`.slice(
-      0,
-      REASON_MAX,
-    );
-    if (!(await moveRef(io, repository, branch, commit, expected, reflogMessage))) {
-      return resolveMovedBranch(
-        io,
-        repository,
-        payload,
-        finalCommits,
-        await readRef(io, repository, branch),
-      );
+
+    const attempts = chain.map(({ task, fence: attemptNumber }) => `${task} ${attemptNumber}`);
+    const reflogMessage = `land ${attempts.join(', ')}`.slice(0, REASON_MAX);
+    const hasMoved = await moveRef(io, repository, branch, commit, expected, reflogMessage);
+    if (!hasMoved) {
+      const current = await readRef(io, repository, branch);
+      return resolveMovedBranch(io, repository, payload, finalCommits, current);
     }
     await options.checkpoint?.('ref moved');
     await options.checkpoint?.('done');
@@ -103,43 +101,45 @@ async function buildFinalCommits(
   const { branch, commit, expected, chain } = payload;
   const gitOptions = { cwd: repository.commonDir, gitDir: repository.commonDir };
   const checkedCommits = await Promise.all(
-    chain.map((one) => readCommit(io, one.commit, gitOptions)),
+    chain.map((link) => readCommit(io, link.commit, gitOptions)),
   );
-  const chainParent = checkedCommits[0]?.parents[0];
   const readTreeId = async (sha: string): Promise<string> =>
     (await readCommit(io, sha, gitOptions)).tree;
-  // The chain is valid if all of these hold:
-  // - It ends at `commit`.
-  // - Each merge commit names its second parent in a `Skein-Merge` trailer.
-  // - Each commit is the child of the previous one.
-  // - It starts from `expected`, or from a commit with the same tree.
+
+  const chainParent = checkedCommits[0]?.parents[0];
+  const isUnbroken = checkedCommits
+    .slice(1)
+    .every(({ parents }, i) => parents[0] === chain[i]?.commit);
   const isValidChain =
     chainParent !== undefined &&
-    chain.at(-1)!.commit === commit &&
-    checkedCommits.every(
-      ({ parents, message }) =>
-        parents.length === 1 ||
-        trailers(message, 'Skein-Merge')[0]?.split(' ')[0] === parents.slice(1).join(),
-    ) &&
-    checkedCommits.every(
-      (checked, i) => checked.parents[0] === (i === 0 ? chainParent : chain[i - 1]!.commit),
-    ) &&
+    chain.at(-1)?.commit === commit &&
+    checkedCommits.every(declaresItsMerge) &&
+    isUnbroken &&
     (chainParent === expected || (await readTreeId(chainParent)) === (await readTreeId(expected)));
   if (!isValidChain) {
     const detail = `${commit} has commits outside its batch since ${expected}: it was not checked as the next commit of ${branch}`;
     throw new ActivityError(detail, { retryable: false });
   }
+
   let parent = expected;
   return checkedCommits.map((checked, i) => {
+    const link = chain[i]!;
     const text = {
       ...checked,
       parents: [parent, ...checked.parents.slice(1)],
-      message: chain[i]!.message ?? checked.message,
+      message: link.message ?? checked.message,
     };
     const isSame = checked.parents[0] === parent && text.message === checked.message;
-    parent = isSame ? chain[i]!.commit : commitId(text);
+    parent = isSame ? link.commit : commitId(text);
     return { id: parent, text };
   });
+}
+
+/** A merge commit must name its second parent in a `Skein-Merge` trailer. */
+function declaresItsMerge({ parents, message }: CommitText): boolean {
+  if (parents.length === 1) return true;
+  const declared = trailers(message, 'Skein-Merge')[0]?.split(' ')[0];
+  return declared === parents.slice(1).join();
 }
 
 /**
@@ -154,13 +154,11 @@ async function writeFinalCommits(
 ): Promise<string[]> {
   const identity = asUser === true ? orRefuse(await readUserIdentity(io, repository.top)) : null;
   if (identity === null) {
-    await Promise.all(
-      finalCommits.flatMap(({ id, text }, i) =>
-        id === chain[i]!.commit ? [] : [writeCommit(repository.objects, text)],
-      ),
-    );
+    const unwritten = finalCommits.filter(({ id }, i) => id !== chain[i]!.commit);
+    await Promise.all(unwritten.map(({ text }) => writeCommit(repository.objects, text)));
     return finalCommits.map(({ id }) => id);
   }
+
   const commits: string[] = [];
   for (const { text } of finalCommits) {
     const parents = text.parents.with(0, commits.at(-1) ?? expected);
@@ -177,11 +175,11 @@ function orRefuse<T>(result: UserResult<T>): T {
 
 /**
  * Builds the result when the branch is at `found` instead of `payload.expected`. An earlier try
- * whose outcome was lost may have landed all or part of the chain. Its messages and signatures may
+ * whose outcome was lost may have added all or part of the chain. Its messages and signatures may
  * have differed, so commits are also recognised by their trailers.
  *
- * If the whole chain has landed, the result is a success. Otherwise it is a failure, whose
- * `removed` lists the tasks that had landed earlier but are no longer on the branch.
+ * If the whole chain is on the branch, the result is a success. Otherwise it is a failure, whose
+ * `removed` lists the tasks that were ready earlier but are no longer on the branch.
  */
 async function resolveMovedBranch(
   io: GitIo,
@@ -198,36 +196,35 @@ async function resolveMovedBranch(
     ),
   );
   const ids = new Set(addedCommits.map(({ commit }) => commit));
+
   const commits: string[] = [];
   for (const { id, text } of finalCommits) {
-    const landedId = ids.has(id)
-      ? id
-      : commitByKey.get(parseLandingKeys(text.message).at(-1) ?? '');
-    if (landedId === undefined) break;
-    commits.push(landedId);
+    const key = parseLandingKeys(text.message).at(-1) ?? '';
+    const readyId = ids.has(id) ? id : commitByKey.get(key);
+    if (readyId === undefined) break;
+    commits.push(readyId);
   }
   if (commits.length === finalCommits.length) {
     return { ok: true, commit: commits.at(-1)!, already: true, commits };
   }
+
   const base = await readRef(io, repository, baseRef(payload.run));
-  const droppedCommits = await readLog(io, repository, [
-    payload.expected,
-    ...[found, base].flatMap((sha) => (sha === null ? [] : [`^${sha}`])),
-  ]);
+  const exclusions = [found, base].filter((sha) => sha !== null).map((sha) => `^${sha}`);
+  const droppedCommits = await readLog(io, repository, [payload.expected, ...exclusions]);
   const removed = droppedCommits
     .flatMap(parseLanding)
-    .flatMap((one) => (commitByKey.has(landingKey(one)) ? [] : [one.task]));
+    .filter((landing) => !commitByKey.has(landingKey(landing)))
+    .map(({ task }) => task);
+
   const result = { ok: false, found, landed: commits.length, commits, removed } as const;
   if (found === null) return result;
-  return {
-    ...result,
-    tree: (await readCommit(io, found, { cwd: repository.commonDir, gitDir: repository.commonDir }))
-      .tree,
-  };
+  const gitOptions = { cwd: repository.commonDir, gitDir: repository.commonDir };
+  const { tree } = await readCommit(io, found, gitOptions);
+  return { ...result, tree };
 }
 
 /**
- * Reads from a run's branch what has landed, oldest first: the commits since its base with a
+ * Reads from a run's branch what is ready, oldest first: the commits since its base with a
  * `Skein-Task: <id> <attempt number>` trailer.
  */
 export async function recoverLandings(
@@ -241,9 +238,11 @@ export async function recoverLandings(
     readRef(io, repository, baseRef(run)),
   ]);
   if (tip === null) return [];
-  return (
-    await readLog(io, repository, ['--first-parent', tip, ...(base === null ? [] : [`^${base}`])])
-  ).flatMap(parseLanding);
+
+  const range = ['--first-parent', tip];
+  if (base !== null) range.push(`^${base}`);
+  const log = await readLog(io, repository, range);
+  return log.flatMap(parseLanding);
 }
 
 /**
@@ -256,7 +255,8 @@ const LANDINGS_MAX = 10_000;
  * Identifies a landing independently of its commit id, so that it is also recognised in rewritten
  * commits.
  */
-const landingKey = (one: Landing): string => `${one.run} ${one.task} ${one.fence}`;
+const landingKey = ({ run, task, fence: attemptNumber }: Landing): string =>
+  `${run} ${task} ${attemptNumber}`;
 
 /**
  * Returns the `landingKey` of each landing that a commit message names. A squashed commit names
@@ -265,11 +265,10 @@ const landingKey = (one: Landing): string => `${one.run} ${one.task} ${one.fence
 export function parseLandingKeys(message: string): readonly string[] {
   let run = '';
   const keys: string[] = [];
-  for (const [, name, value] of unfoldTaskTrailers(message).matchAll(
-    /^(?: {4})?Skein-(Run|Task): (.*)$/gm,
-  )) {
-    if (name === 'Run') run = value!.trim();
-    else keys.push(`${run} ${value!.trim()}`);
+  const matches = unfoldTaskTrailers(message).matchAll(/^(?: {4})?Skein-(Run|Task): (.*)$/gm);
+  for (const [, name, value = ''] of matches) {
+    if (name === 'Run') run = value.trim();
+    else keys.push(`${run} ${value.trim()}`);
   }
   return keys;
 }
@@ -315,14 +314,7 @@ export async function readLog(
 export function parseLanding({ commit, message }: LoggedCommit): readonly Landing[] {
   const [, task, attemptNumber] =
     /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
-  return task === undefined
-    ? []
-    : [
-        {
-          task,
-          fence: Number(attemptNumber),
-          commit,
-          run: trailers(message, 'Skein-Run').at(-1) ?? '',
-        },
-      ];
+  if (task === undefined) return [];
+  const run = trailers(message, 'Skein-Run').at(-1) ?? '';
+  return [{ task, fence: Number(attemptNumber), commit, run }];
 }

@@ -55,48 +55,40 @@ const RULES_ON_DISK = '--exclude-per-directory=.gitignore';
  * paths are checked against the task's claims.
  */
 export function fileChanges(output: string): readonly work.FileChange[] {
-  const parts = output.split('\0');
-  const status = new Map<string, work.FileChange['status']>();
-  const files: work.FileChange[] = [];
+  const fields = output.split('\0');
   let at = 0;
+  const nextField = (): string => fields[at++]!;
+
   // First come the `--raw` records, which give each path's status.
-  while (parts[at]?.startsWith(':') === true) {
-    const [, , before, after, letter = ''] = parts[at]!.split(' ');
-    const path = parts[at + 1]!;
-    if (letter.startsWith('R')) {
-      status.set(parts[at + 2]!, 'renamed');
-      at += 3;
-    } else {
-      status.set(
-        path,
-        letter === 'A'
-          ? 'added'
-          : letter === 'D'
-            ? 'deleted'
-            : before === after
-              ? 'mode'
-              : 'modified',
-      );
-      at += 2;
-    }
+  const statuses = new Map<string, work.FileChange['status']>();
+  while (fields[at]?.startsWith(':') === true) {
+    const [, , blobBefore, blobAfter, letter = ''] = nextField().split(' ');
+    const path = nextField();
+    if (letter.startsWith('R')) statuses.set(nextField(), 'renamed');
+    else if (letter === 'A') statuses.set(path, 'added');
+    else if (letter === 'D') statuses.set(path, 'deleted');
+    else statuses.set(path, blobBefore === blobAfter ? 'mode' : 'modified');
   }
+
   // Then come the `--numstat` records with the line counts. For a rename, the old and new paths
   // follow as separate fields.
-  while (parts[at] !== undefined && parts[at] !== '') {
-    const [added = '-', removed = '-', ...rest] = parts[at]!.split('\t');
-    const renamed = rest.join('\t') === '';
-    const path = renamed ? parts[at + 2]! : rest.join('\t');
+  const files: work.FileChange[] = [];
+  while (fields[at] !== undefined && fields[at] !== '') {
+    const [added = '-', removed = '-', ...rest] = nextField().split('\t');
+    const inlinePath = rest.join('\t');
+    const oldPath = inlinePath === '' ? nextField() : null;
+    const path = oldPath === null ? inlinePath : nextField();
     const binary = added === '-';
-    const lines = {
+    files.push({
+      path,
+      status: statuses.get(path) ?? 'modified',
       added: binary ? 0 : Number(added),
       removed: binary ? 0 : Number(removed),
       binary,
-    };
-    files.push({ path, status: status.get(path) ?? 'modified', ...lines });
-    if (renamed) {
-      files.push({ path: parts[at + 1]!, status: 'deleted', added: 0, removed: 0, binary });
+    });
+    if (oldPath !== null) {
+      files.push({ path: oldPath, status: 'deleted', added: 0, removed: 0, binary });
     }
-    at += renamed ? 3 : 1;
   }
   return files;
 }
@@ -113,6 +105,7 @@ export function takeActivity(options: {
     // The agent can write only to `tree/`. Its parent, the attempt directory, belongs to Skein.
     const attemptDir = dirname(payload.workspace);
     if (!existsSync(attemptDir) || readAttemptFence(attemptDir) > payload.fence) return null;
+
     const repository = await repositoryAt(io, payload.repository);
     const gitOptions = await runtimeGit(io, options.places, payload);
     const base = await readCommit(io, payload.base, gitOptions);
@@ -124,6 +117,7 @@ export function takeActivity(options: {
     };
     const staged = await collectTree(io, options.places, collection);
     const collectedTree = staged.tree;
+
     const message = `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}\n`;
     const [{ files, diff }, commit] = await Promise.all([
       diffTrees(io, gitOptions, base.tree, collectedTree),
@@ -154,7 +148,8 @@ export function takeActivity(options: {
         detail: ['no file differs from the base', ...describeLeftOut(leftOut)].join('; '),
       });
     }
-    return {
+
+    const result = {
       commit,
       tree: collectedTree,
       files,
@@ -162,8 +157,8 @@ export function takeActivity(options: {
       folders,
       patch,
       violations: violations.slice(0, VIOLATIONS_MAX),
-      ...(leftOut && { leftOut }),
     };
+    return leftOut ? { ...result, leftOut } : result;
   };
 }
 
@@ -195,6 +190,9 @@ export interface Collected {
   readonly ignored: readonly string[];
 }
 
+/** Git options with Skein's own index file. */
+type IndexOptions = GitOptions & Required<Pick<GitOptions, 'index' | 'config'>>;
+
 /** Writes the files of a checkout as a tree in the user's object store. */
 export async function collectTree(
   io: GitIo,
@@ -210,6 +208,7 @@ export async function collectTree(
       ignored: [],
     };
   }
+
   const attemptDir = dirname(collection.workspace);
   const repository = await repositoryAt(io, collection.repository);
   const { objects = repository.objects } = collection;
@@ -220,13 +219,10 @@ export async function collectTree(
     config: [...DURABLE, 'core.protectHFS=true', 'core.protectNTFS=true'],
   };
   await startIndex(io, indexOptions, baseIndexPath(attemptDir, collection.base), collection.base);
+
   // Settings are cached by the repository's object, so it is copied only if necessary.
-  return stageWorkspace(
-    io,
-    objects === repository.objects ? repository : { ...repository, objects },
-    indexOptions,
-    collection,
-  );
+  const target = objects === repository.objects ? repository : { ...repository, objects };
+  return stageWorkspace(io, target, indexOptions, collection);
 }
 
 /**
@@ -255,14 +251,18 @@ export function matchesAny(patterns: readonly string[]): (path: string) => boole
  */
 async function startIndex(
   io: GitIo,
-  options: GitOptions,
+  options: IndexOptions,
   savedIndex: string,
   base: string,
 ): Promise<void> {
-  const index = options.index!;
+  const { index } = options;
   // Remove the lock too. A killed git may have left it, and no other process uses this index.
   for (const path of [index, `${index}.lock`]) rmSync(path, { force: true });
-  if (!existsSync(savedIndex)) return void (await gitOk(io, ['read-tree', base], options));
+  if (!existsSync(savedIndex)) {
+    await gitOk(io, ['read-tree', base], options);
+    return;
+  }
+
   writeFileSync(index, readFileSync(savedIndex));
   // Preserve the index's mtime. Git compares the content of files that are as new as the index,
   // because their timestamps are inconclusive.
@@ -278,11 +278,11 @@ async function startIndex(
 async function stageWorkspace(
   io: GitIo,
   repository: Repository,
-  indexOptions: GitOptions,
+  indexOptions: IndexOptions,
   { workspace: tree, base: commit, baseTree, takes, unignored, listsIgnored = false }: Collection,
 ): Promise<Collected> {
   const attemptDir = dirname(tree);
-  const baseIndex = readFileSync(indexOptions.index!);
+  const baseIndex = readFileSync(indexOptions.index);
   const entries = parseIndex(baseIndex, repository.objectFormat) ?? [];
   const [base, conversions] = await Promise.all([
     readBaseSnapshot(io, indexOptions, entries),
@@ -292,8 +292,9 @@ async function stageWorkspace(
     ...indexOptions,
     cwd: tree,
     workTree: tree,
-    config: [...indexOptions.config!, ...conversions.settings],
+    config: [...indexOptions.config, ...conversions.settings],
   };
+
   const excludes = await savedExcludeRules(io, repository, attemptDir);
   const exceptions = unignored === undefined ? [] : [`--exclude=!/${unignored}`];
   const rulesFile = join(attemptDir, 'take.rules');
@@ -304,25 +305,21 @@ async function stageWorkspace(
     rules: readonly string[],
   ): Promise<readonly string[]> => {
     writeFileSync(rulesFile, [excludes, ...rules].join('\n'));
-    return splitNul(
-      await gitOk(
-        io,
-        ['ls-files', '-z', '-t', '-o', ...flags, ...exceptions, '-X', rulesFile],
-        onDisk,
-      ),
-    );
+    const command = ['ls-files', '-z', '-t', '-o', ...flags, ...exceptions, '-X', rulesFile];
+    return splitNul(await gitOk(io, command, onDisk));
   };
+
   let listing = await listFiles(['-m', '-d'], base.rules);
   const changesRules = listing.some((line) => isNamed(line.slice(2), '.gitignore'));
   if (changesRules) {
     // The agent changed a `.gitignore` file, so list the new files again under the changed rules.
     // If those rules ignore everything, keep the first listing too, because the agent's work would
     // otherwise be lost.
-    const retainedLines = ignoresEverything(tree)
-      ? listing
-      : listing.filter((line) => !line.startsWith('?'));
+    const keepsNewFiles = ignoresEverything(tree);
+    const retainedLines = listing.filter((line) => keepsNewFiles || !line.startsWith('?'));
     listing = [...retainedLines, ...(await listFiles([RULES_ON_DISK], []))];
   }
+
   // Returns git options with a private git directory that has a copy of the user's
   // `info/attributes` file.
   const converting = (): GitOptions => {
@@ -331,12 +328,8 @@ async function stageWorkspace(
     writeFileSync(join(gitDir, 'info', 'attributes'), conversions.attributes);
     return { ...onDisk, gitDir };
   };
-  // This file lists the paths that installing dependencies created. They are not part of the
-  // agent's change.
-  const preparedListPath = join(attemptDir, 'prepared');
-  const prepared = existsSync(preparedListPath)
-    ? splitNul(readFileSync(preparedListPath, 'utf8'))
-    : [];
+
+  const prepared = readPreparedPaths(attemptDir);
   // What an earlier attempt's change added, and what the agent staged.
   const stagedEntries = [earlierIndexPath(attemptDir), join(tree, '.git', 'index')].flatMap(
     (index) => readStagedEntries(index, baseIndex, repository),
@@ -361,6 +354,7 @@ async function stageWorkspace(
       conversions.drivers.has('lfs') &&
       (await filtersByPath(io, converting(), [path])).get(path) === 'lfs',
   );
+
   const staged = await stage(
     io,
     { repository, conversions, base, baseTree, onDisk, converting },
@@ -380,12 +374,17 @@ async function stageWorkspace(
   if (!listsIgnored) return { ...collected, ignored: [] };
 
   const flags = ['--ignored', '--directory'];
-  const ignoredLines = await (changesRules
-    ? listFiles([...flags, RULES_ON_DISK], [])
-    : listFiles(flags, base.rules));
+  if (changesRules) flags.push(RULES_ON_DISK);
+  const ignoredLines = await listFiles(flags, changesRules ? [] : base.rules);
   const isAccountedFor = isAmong([...prepared, ...found.written]);
   const ignored = ignoredLines.map((line) => line.slice(2)).filter((path) => !isAccountedFor(path));
   return { ...collected, ignored: await notableIgnoredFiles(io, onDisk, rulesFile, ignored) };
+}
+
+/** Returns the paths that installing dependencies created, which are not the agent's work. */
+function readPreparedPaths(attemptDir: string): readonly string[] {
+  const file = join(attemptDir, 'prepared');
+  return existsSync(file) ? splitNul(readFileSync(file, 'utf8')) : [];
 }
 
 function ignoresEverything(tree: string): boolean {
@@ -446,6 +445,7 @@ export async function diffTrees(
     '--no-textconv',
     '--full-index',
   ];
+
   for (const [flag, outputBytesMax] of [
     ['--binary', BINARY_PATCH_BYTES_MAX],
     ['-p', PATCH_BYTES_MAX],
@@ -453,6 +453,7 @@ export async function diffTrees(
     const done = await git(io, [...listing, flag, from, to], { ...options, outputBytesMax });
     if (done.outputLimit) continue;
     if (done.code !== 0) throw gitFailure(listing, options, done);
+
     // An empty field separates the listing from the patch.
     const end = done.bytes.indexOf('\0\0');
     const listed = done.bytes.toString('utf8', 0, end + 1);
@@ -473,8 +474,8 @@ export function changedFolders(files: readonly work.FileChange[]): readonly stri
 }
 
 function summarizePatch(files: readonly work.FileChange[]): string {
-  const rows = files.map(
-    (file) => `${file.binary ? '-\t-' : `${file.added}\t${file.removed}`}\t${file.path}`,
+  const rows = files.map(({ path, added, removed, binary }) =>
+    binary ? `-\t-\t${path}` : `${added}\t${removed}\t${path}`,
   );
   return `# The patch is over ${PATCH_BYTES_MAX} bytes and was not kept; lines added and removed by file:\n${rows.join('\n')}\n`;
 }

@@ -55,6 +55,7 @@ export async function installNodeProject(
   if (declared.outside.length > 0) {
     return refuse(`${declared.outside[0]} lies outside the repository`);
   }
+
   const inputs = await collectInstallInputs(request, project, declared);
   // The installation is cached by everything that affects it. `stamp` is a hash of the state of the
   // user's installed packages.
@@ -69,11 +70,11 @@ export async function installNodeProject(
     stamp,
     ...[...inputs].flat(),
   ]);
+
   return installOnce(request, key, async (top) => {
     const offline = await tryInstall(request, project, inputs, top, false);
-    return offline?.kind === 'needs-network' && request.online
-      ? tryInstall(request, project, inputs, top, true)
-      : offline;
+    if (offline?.kind !== 'needs-network' || !request.online) return offline;
+    return tryInstall(request, project, inputs, top, true);
   });
 }
 
@@ -89,26 +90,25 @@ async function collectInstallInputs(
     inputs.set(join(directory, 'package.json'), JSON.stringify(manifest));
     // The package manager links a workspace package's executables only if they exist, and pnpm
     // reads their first line. So provide stubs that have only the shebang.
-    for (const bin of typeof manifest.bin === 'string'
-      ? [manifest.bin]
-      : Object.values(table(manifest.bin))) {
-      const path = typeof bin === 'string' ? posix.join(directory, bin) : '..';
-      const text = path.startsWith('..') ? null : await readCheckoutText(request.clone, path);
+    const bins =
+      typeof manifest.bin === 'string' ? [manifest.bin] : Object.values(table(manifest.bin));
+    for (const bin of bins) {
+      if (typeof bin !== 'string') continue;
+      const path = posix.join(directory, bin);
+      if (path.startsWith('..')) continue;
+      const text = await readCheckoutText(request.clone, path);
       if (text !== null && !inputs.has(path)) {
         inputs.set(path, `${/^#!.*/.exec(text)?.[0] ?? ''}\n`);
       }
     }
   }
   for (const [path, bytes] of declared.files) inputs.set(path, bytes);
+
   // Take these settings files from the user's working tree, not from the checkout. A change must
   // not choose which registry receives the user's login, or add code that runs with access to that
   // login. If the checkout has no npm lock file, the user's is used too.
-  const userFiles = [
-    '.npmrc',
-    '.yarnrc',
-    '.pnpmfile.cjs',
-    ...(project.lock === null && project.manager === 'npm' ? ['package-lock.json'] : []),
-  ];
+  const userFiles = ['.npmrc', '.yarnrc', '.pnpmfile.cjs'];
+  if (project.lock === null && project.manager === 'npm') userFiles.push('package-lock.json');
   for (const path of userFiles.map((name) => join(project.root, name))) {
     const bytes = await readCheckoutBytes(request.repository, path);
     if (bytes === null) inputs.delete(path);
@@ -134,30 +134,31 @@ async function tryInstall(
   const isSettings = (path: string): boolean => /^\.(npm|yarn)rc$/.test(posix.basename(path));
   const write = async (path: string, content: string | Buffer, logins: boolean): Promise<void> => {
     await mkdir(dirname(join(top, path)), { recursive: true });
-    await writeFile(
-      join(top, path),
-      isSettings(path) && !logins ? withoutSecrets(content.toString()) : content,
-    );
+    const hidesLogins = isSettings(path) && !logins;
+    await writeFile(join(top, path), hidesLogins ? withoutSecrets(content.toString()) : content);
   };
+
   // pnpm's workspace file can name a registry and code to load. Withhold the logins if the change
   // edited that file and it has such settings.
   const workspace = join(project.root, 'pnpm-workspace.yaml');
   const [proposed, trusted] = await Promise.all(
     [request.clone, request.repository].map((tree) => readCheckoutText(tree, workspace)),
   );
-  const logins =
-    network &&
-    (proposed === trusted || !/registr|pnpmfile|configDependencies|\$\{/i.test(proposed ?? ''));
+  const isUntrusted =
+    proposed !== trusted && /registr|pnpmfile|configDependencies|\$\{/i.test(proposed ?? '');
+  const logins = network && !isUntrusted;
   for (const [path, content] of inputs) await write(path, content, logins);
+
   // Yarn does not remove old packages when no dependencies are left. In that case, skip the copy of
   // the user's packages.
-  const isEmpty = project.members.every(
-    (member) =>
-      allDependencyNames(parseObject(String(inputs.get(join(member, 'package.json'))))).length ===
-      0,
-  );
-  for (const member of isEmpty ? [] : project.members) {
-    await copyModules(request, join(request.repository, member), join(top, member));
+  const hasDependencies = project.members.some((member) => {
+    const manifest = parseObject(String(inputs.get(join(member, 'package.json'))));
+    return allDependencyNames(manifest).length > 0;
+  });
+  if (hasDependencies) {
+    for (const member of project.members) {
+      await copyModules(request, join(request.repository, member), join(top, member));
+    }
   }
   const before = await scanInstallation(top);
 
@@ -172,34 +173,28 @@ async function tryInstall(
   const installed = await runPackageManager(request, { ...tool, argv: commands.install, logins });
   const result = { ...installed, output: errorLines(installed.output).replaceAll(`${top}/`, '') };
   if (!result.ok) {
-    return INVALID.test(result.output)
-      ? dependencyProblem('broken', manifestPath, result.output)
-      : downloadProblem(manifestPath, result, network);
+    if (INVALID.test(result.output)) {
+      return dependencyProblem('broken', manifestPath, result.output);
+    }
+    return downloadProblem(manifestPath, result, network);
   }
+
   // Strip the logins from the settings files before any install script runs.
   for (const [path, content] of inputs) {
     if (logins && isSettings(path)) await write(path, content, false);
   }
 
-  const added = [...(await scanInstallation(top)).packages].filter(
+  const after = await scanInstallation(top);
+  const added = [...after.packages].filter(
     ([path, found]) => before.packages.get(path)?.version !== found.version,
   );
-  // Package managers silently drop an optional dependency that they cannot fetch, such as the
-  // native binary for this platform. So after an offline installation, check that each new package
-  // with such binaries has at least one of them.
-  for (const [path, { name, binaries }] of network ? [] : added) {
-    const found = binaries.map((binary) => resolvePackage(top, path, binary));
-    if (found.length > 0 && found.every((each) => each === null)) {
-      return dependencyProblem(
-        'needs-network',
-        manifestPath,
-        `${binaries[0]}, which ${name} needs, is not in the cache`,
-      );
-    }
+  const missingBinary = network ? null : describeMissingBinary(top, added);
+  if (missingBinary !== null) {
+    return dependencyProblem('needs-network', manifestPath, missingBinary);
   }
-  const unbuilt = [
-    ...new Set(added.flatMap(([, found]) => (found.hasInstallScript ? found.name : []))),
-  ];
+
+  const withScripts = added.filter(([, found]) => found.hasInstallScript);
+  const unbuilt = [...new Set(withScripts.map(([, found]) => found.name))];
   if (unbuilt.length > 0) {
     const built = await runPackageManager(request, {
       ...tool,
@@ -213,16 +208,33 @@ async function tryInstall(
       );
     }
   }
-  const escaping = (await scanInstallation(top)).escaping.find(
-    (link) => !before.escaping.includes(link),
+
+  const { escaping } = await scanInstallation(top);
+  const newLink = escaping.find((link) => !before.escaping.includes(link));
+  if (newLink === undefined) return null;
+  return dependencyProblem(
+    'unsupported',
+    manifestPath,
+    `${newLink}, which is outside the repository`,
   );
-  return escaping === undefined
-    ? null
-    : dependencyProblem(
-        'unsupported',
-        manifestPath,
-        `${escaping}, which is outside the repository`,
-      );
+}
+
+/**
+ * Package managers silently drop an optional dependency that they cannot fetch, such as the native
+ * binary for this platform. So after an offline installation, each new package with such binaries
+ * must have at least one of them. Returns null if all do.
+ */
+function describeMissingBinary(
+  top: string,
+  added: readonly (readonly [path: string, InstalledPackage])[],
+): string | null {
+  for (const [path, { name, binaries }] of added) {
+    const locations = binaries.map((binary) => resolvePackage(top, path, binary));
+    if (locations.length > 0 && locations.every((location) => location === null)) {
+      return `${binaries[0]}, which ${name} needs, is not in the cache`;
+    }
+  }
+  return null;
 }
 
 /**
@@ -239,15 +251,11 @@ async function copyModules(request: InstallContext, from: string, to: string): P
     timeoutMs: 10 * 60_000,
     keepBytes: 1024,
     outputBytesMax: 16 * 1024 * 1024,
-    ...(request.signal === undefined ? {} : { signal: request.signal }),
+    signal: request.signal,
   });
   if (done.exitCode !== 0) {
-    throw new ActivityError(
-      `cannot copy ${source}: ${done.error || done.stderr.toString('utf8') || done.ended}`,
-      {
-        retryable: true,
-      },
-    );
+    const reason = done.error || done.stderr.toString('utf8') || done.ended;
+    throw new ActivityError(`cannot copy ${source}: ${reason}`, { retryable: true });
   }
 }
 
@@ -263,7 +271,6 @@ async function packageManagerCommands(
   project: NodeProject,
   network: boolean,
 ): Promise<Commands> {
-  const { env } = request;
   const offline = network ? [] : ['--offline'];
   const common = {
     npm_config_fetch_retries: '1',
@@ -271,28 +278,13 @@ async function packageManagerCommands(
     npm_config_audit: 'false',
     npm_config_fund: 'false',
   };
-  // Downloads must not be written to the user's cache. An offline installation downloads nothing,
-  // so it can always use that cache. An online one uses it only in the full sandbox, whose overlay
-  // mount discards the writes.
-  const usesCache = !network || request.sandbox === 'full';
+
   if (project.manager === 'pnpm') {
-    const modules = await readFile(
-      join(request.repository, project.root, 'node_modules', '.modules.yaml'),
-      'utf8',
-    ).catch(() => '');
-    const data =
-      env.PNPM_HOME ??
-      (process.platform === 'darwin'
-        ? join(userHome(request), 'Library/pnpm')
-        : join(env.XDG_DATA_HOME ?? join(userHome(request), '.local/share'), 'pnpm'));
-    const store =
-      /^\s*"?storeDir"?: ["']?(.+?)\/v\d+["']?,?$/m.exec(modules)?.[1] ?? join(data, 'store');
+    const store = await pnpmStore(request, project);
     const cache = join(userCacheDirectory(request), 'pnpm');
-    const options = [
-      `--config.store-dir=${store}`,
-      ...(existsSync(cache) ? [`--config.cache-dir=${cache}`] : []),
-      '--config.package-import-method=clone-or-copy',
-    ];
+    const options = [`--config.store-dir=${store}`];
+    if (existsSync(cache)) options.push(`--config.cache-dir=${cache}`);
+    options.push('--config.package-import-method=clone-or-copy');
     return {
       install: [
         'pnpm',
@@ -314,42 +306,60 @@ async function packageManagerCommands(
       },
     };
   }
+
+  // Downloads must not be written to the user's cache. An offline installation downloads nothing,
+  // so it can always use that cache. An online one uses it only in the full sandbox, whose overlay
+  // mount discards the writes.
+  const usesCache = !network || request.sandbox === 'full';
   const rebuild = ['npm', 'rebuild'];
   if (project.manager === 'yarn') {
-    // Yarn uses a different cache directory for root.
-    const isRoot =
-      process.platform === 'linux' && process.getuid?.() === 0 && env.XDG_CACHE_HOME === undefined;
-    const cache =
-      env.YARN_CACHE_FOLDER ??
-      (isRoot
-        ? '/usr/local/share/.cache/yarn'
-        : join(userCacheDirectory(request), process.platform === 'darwin' ? 'Yarn' : 'yarn'));
-    const folder: Record<string, string> =
-      usesCache && existsSync(cache) ? { YARN_CACHE_FOLDER: cache } : {};
+    const cache = yarnCache(request);
     return {
       install: ['yarn', 'install', '--non-interactive', '--ignore-scripts', ...offline],
       rebuild,
       caches: [cache],
-      env: { ...common, ...folder },
+      env: usesCache && existsSync(cache) ? { ...common, YARN_CACHE_FOLDER: cache } : common,
     };
   }
-  const npmrc = await readFile(
-    env.npm_config_userconfig ?? join(userHome(request), '.npmrc'),
-    'utf8',
-  ).catch(() => '');
-  const configured = /^cache\s*=\s*"?(.+?)"?\s*$/m
-    .exec(npmrc)?.[1]
-    ?.replace(/^~(?=\/)/, userHome(request));
-  const cache =
-    env.npm_config_cache ?? env.NPM_CONFIG_CACHE ?? configured ?? join(userHome(request), '.npm');
-  const folder: Record<string, string> =
-    usesCache && existsSync(cache) ? { npm_config_cache: cache } : {};
+
+  const cache = await npmCache(request);
   return {
     install: ['npm', 'install', '--ignore-scripts', '--include=dev', ...offline],
     rebuild,
     caches: [cache],
-    env: { ...common, ...folder },
+    env: usesCache && existsSync(cache) ? { ...common, npm_config_cache: cache } : common,
   };
+}
+
+/** Returns the store that the user's installation came from, or else pnpm's default store. */
+async function pnpmStore(request: InstallContext, project: NodeProject): Promise<string> {
+  const modulesFile = join(request.repository, project.root, 'node_modules', '.modules.yaml');
+  const modules = await readFile(modulesFile, 'utf8').catch(() => '');
+  const recorded = /^\s*"?storeDir"?: ["']?(.+?)\/v\d+["']?,?$/m.exec(modules)?.[1];
+  if (recorded !== undefined) return recorded;
+
+  const { env } = request;
+  if (env.PNPM_HOME !== undefined) return join(env.PNPM_HOME, 'store');
+  if (process.platform === 'darwin') return join(userHome(request), 'Library/pnpm/store');
+  return join(env.XDG_DATA_HOME ?? join(userHome(request), '.local/share'), 'pnpm/store');
+}
+
+function yarnCache(request: InstallContext): string {
+  const { env } = request;
+  if (env.YARN_CACHE_FOLDER !== undefined) return env.YARN_CACHE_FOLDER;
+  // Yarn uses a different cache directory for root.
+  const isRoot = process.platform === 'linux' && process.getuid?.() === 0;
+  if (isRoot && env.XDG_CACHE_HOME === undefined) return '/usr/local/share/.cache/yarn';
+  return join(userCacheDirectory(request), process.platform === 'darwin' ? 'Yarn' : 'yarn');
+}
+
+async function npmCache(request: InstallContext): Promise<string> {
+  const { env } = request;
+  const home = userHome(request);
+  const npmrcFile = env.npm_config_userconfig ?? join(home, '.npmrc');
+  const npmrc = await readFile(npmrcFile, 'utf8').catch(() => '');
+  const configured = /^cache\s*=\s*"?(.+?)"?\s*$/m.exec(npmrc)?.[1]?.replace(/^~(?=\/)/, home);
+  return env.npm_config_cache ?? env.NPM_CONFIG_CACHE ?? configured ?? join(home, '.npm');
 }
 
 function errorLines(output: string): string {
@@ -384,23 +394,22 @@ async function scanInstallation(
   const visit = async (directory: string): Promise<void> => {
     const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
     const name = /node_modules\/((?:@[^/]+\/)?[^/@.-][^/]*)$/.exec(relative(top, directory))?.[1];
-    const manifest =
-      name === undefined
-        ? null
-        : parseObject(await readCheckoutText(top, relative(top, join(directory, 'package.json'))));
-    if (name !== undefined && manifest !== null) {
-      const scripts = table(manifest.scripts);
-      packages.set(relative(top, directory), {
-        name,
-        version: manifest.version,
-        hasInstallScript:
-          ['preinstall', 'install', 'postinstall'].some((each) => each in scripts) ||
-          entries.some((entry) => entry.name === 'binding.gyp'),
-        binaries: Object.keys(table(manifest.optionalDependencies)).filter(
-          (each) => each.includes(process.platform) && each.includes(process.arch),
-        ),
-      });
+    if (name !== undefined) {
+      const manifestPath = relative(top, join(directory, 'package.json'));
+      const manifest = parseObject(await readCheckoutText(top, manifestPath));
+      if (manifest !== null) {
+        const scripts = table(manifest.scripts);
+        const hasInstallScript =
+          ['preinstall', 'install', 'postinstall'].some((script) => script in scripts) ||
+          entries.some((entry) => entry.name === 'binding.gyp');
+        const binaries = Object.keys(table(manifest.optionalDependencies)).filter(
+          (optional) => optional.includes(process.platform) && optional.includes(process.arch),
+        );
+        const { version } = manifest;
+        packages.set(relative(top, directory), { name, version, hasInstallScript, binaries });
+      }
     }
+
     for (const entry of entries) {
       const path = join(directory, entry.name);
       if (entry.isDirectory()) await visit(path);

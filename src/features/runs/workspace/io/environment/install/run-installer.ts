@@ -64,32 +64,11 @@ export async function runPackageManager(
   const temp = await createShortTemp('skein-install-');
   try {
     const logins = tool.logins === true;
-    const npmrc =
-      request.env.npm_config_userconfig ??
-      request.env.NPM_CONFIG_USERCONFIG ??
-      join(userHome(request), '.npmrc');
-    if (!logins) {
-      await writeFile(
-        join(temp, 'npmrc'),
-        withoutSecrets(await readFile(npmrc, 'utf8').catch(() => '')),
-      );
-    }
-    // Without logins, drop any setting whose URL contains credentials.
-    const settings = Object.entries(request.env).filter(
-      (entry): entry is [string, string] =>
-        SETTING.test(entry[0]) &&
-        entry[1] !== undefined &&
-        (logins || !/:\/\/[^/]*@/.test(entry[1])),
-    );
-    const extra = {
-      ...Object.fromEntries(settings),
-      npm_config_userconfig: logins ? npmrc : join(temp, 'npmrc'),
-      npm_config_logs_dir: join(temp, 'logs'),
-      NO_COLOR: '1',
-      ...(tool.network ? {} : { COREPACK_ENABLE_NETWORK: '0' }),
-      ...tool.env,
-    };
+    const extra = await installerVariables(request, tool, temp);
     const caches = (tool.caches ?? []).filter((path) => existsSync(path));
+    const readable = [request.clone, request.repository, ...caches];
+    if (logins) readable.push(...registryConfiguration(request.env));
+
     const done = await request.exec(tool.argv, {
       cwd: tool.cwd ?? temp,
       env: childEnv({
@@ -105,24 +84,20 @@ export async function runPackageManager(
       sandbox: {
         mode: request.sandbox,
         writable: [temp, ...(tool.writable ?? [])],
-        readable: [
-          request.clone,
-          request.repository,
-          ...caches,
-          ...(logins ? registryConfiguration(request.env) : []),
-        ],
+        readable,
         layers: caches,
         home: userHome(request),
         network: tool.network,
         ports: tool.network ? localRegistryPorts(request.env, request.repository) : [],
       },
-      ...(request.signal === undefined ? {} : { signal: request.signal }),
+      signal: request.signal,
     });
     if (done.ended === 'cancelled' || done.retryable === true) {
       throw new ActivityError(`${tool.argv[0]} was interrupted while it installed dependencies`, {
         retryable: true,
       });
     }
+
     const stdout = done.stdout.toString('utf8');
     const ending = done.ended === 'exit' ? '' : `${tool.argv[0]}: ${done.error || done.ended}`;
     const output = [ending, done.stderr.toString('utf8'), stdout]
@@ -138,6 +113,39 @@ export async function runPackageManager(
 }
 
 /**
+ * Returns the variables that configure the package manager. If it gets no logins, they point to a
+ * copy of the user's `.npmrc` without secrets, which is written to `temp`.
+ */
+async function installerVariables(
+  request: InstallContext,
+  tool: PackageManagerCommand,
+  temp: string,
+): Promise<Record<string, string>> {
+  const { env } = request;
+  const logins = tool.logins === true;
+  let npmrc =
+    env.npm_config_userconfig ?? env.NPM_CONFIG_USERCONFIG ?? join(userHome(request), '.npmrc');
+  if (!logins) {
+    const text = await readFile(npmrc, 'utf8').catch(() => '');
+    npmrc = join(temp, 'npmrc');
+    await writeFile(npmrc, withoutSecrets(text));
+  }
+
+  const variables: Record<string, string> = {};
+  for (const [name, value] of Object.entries(env)) {
+    if (value === undefined || !SETTING.test(name)) continue;
+    const hasCredentials = /:\/\/[^/]*@/.test(value);
+    if (logins || !hasCredentials) variables[name] = value;
+  }
+
+  variables.npm_config_userconfig = npmrc;
+  variables.npm_config_logs_dir = join(temp, 'logs');
+  variables.NO_COLOR = '1';
+  if (!tool.network) variables.COREPACK_ENABLE_NETWORK = '0';
+  return { ...variables, ...tool.env };
+}
+
+/**
  * Classifies a failed download for the manifest `what`. The manifest counts as `broken` only if the
  * registry answered. Otherwise a package that does not exist cannot be told from one that is just
  * not cached.
@@ -148,10 +156,6 @@ export function downloadProblem(
   network: boolean,
 ): DependencyProblem {
   if (result.isMissing) return dependencyProblem('unsupported', what, result.output);
-  return dependencyProblem(
-    network && !UNREACHABLE.test(result.output) ? 'broken' : 'needs-network',
-    what,
-    result.output,
-    network,
-  );
+  const hasAnswered = network && !UNREACHABLE.test(result.output);
+  return dependencyProblem(hasAnswered ? 'broken' : 'needs-network', what, result.output, network);
 }
