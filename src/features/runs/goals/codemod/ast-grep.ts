@@ -37,13 +37,17 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
   const rules: Rule[] = [];
   const notes: string[] = [];
   for (const document of yaml.parseAllDocuments(text)) {
-    if (document.errors.length > 0) {
-      return { ok: false, why: document.errors[0]!.message.split('\n')[0]! };
+    const [error] = document.errors;
+    if (error !== undefined) {
+      const [why = ''] = error.message.split('\n');
+      return { ok: false, why };
     }
+
     const value = document.toJS() as Record<string, unknown> | null;
     if (value === null || typeof value !== 'object' || typeof value.rule !== 'object') continue;
     const name = typeof value.id === 'string' ? value.id : `rule ${rules.length + 1}`;
     if (id !== null && name !== id) continue;
+
     const requestedLanguage =
       typeof value.language === 'string' ? value.language.toLowerCase() : '';
     const language = LANGUAGES[requestedLanguage];
@@ -61,26 +65,30 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
         message: typeof value.message === 'string' ? value.message : '',
         language: requestedLanguage,
         fix: value.fix.replace(/\n$/, ''),
-        config: {
-          rule: value.rule as NapiConfig['rule'],
-          ...(value.constraints === undefined
-            ? {}
-            : { constraints: value.constraints as NonNullable<NapiConfig['constraints']> }),
-          ...(value.utils === undefined
-            ? {}
-            : { utils: value.utils as NonNullable<NapiConfig['utils']> }),
-          ...(value.transform === undefined ? {} : { transform: value.transform }),
-        },
+        config: matcherConfig(value),
       });
     }
   }
+
   if (rules.length === 0 && notes.length === 0) {
-    return {
-      ok: false,
-      why: id === null ? 'the file has no rule' : `the file has no rule named ${id}`,
-    };
+    const why = id === null ? 'the file has no rule' : `the file has no rule named ${id}`;
+    return { ok: false, why };
   }
   return { ok: true, rules, notes };
+}
+
+/** Picks the fields of a rule that ast-grep needs to match it. ast-grep validates them. */
+function matcherConfig({
+  rule,
+  constraints,
+  utils,
+  transform,
+}: Record<string, unknown>): NapiConfig {
+  const config: NapiConfig = { rule: rule as NapiConfig['rule'] };
+  if (constraints !== undefined) config.constraints = constraints as NapiConfig['constraints'];
+  if (utils !== undefined) config.utils = utils as NapiConfig['utils'];
+  if (transform !== undefined) config.transform = transform;
+  return config;
 }
 
 export async function loadAstGrep(): Promise<Api | null> {
@@ -91,7 +99,8 @@ export async function loadAstGrep(): Promise<Api | null> {
 }
 
 export function ruleAppliesTo(rule: Rule, path: string): boolean {
-  return LANGUAGES[rule.language]![1].test(path);
+  const [, files] = LANGUAGES[rule.language]!;
+  return files.test(path);
 }
 
 /**
@@ -99,9 +108,8 @@ export function ruleAppliesTo(rule: Rule, path: string): boolean {
  * outer one.
  */
 export function matchingLines(api: Api, rule: Rule, text: string): number[] {
-  return outermost(parseSource(api, rule, text).findAll(rule.config)).map(
-    (node) => node.range().start.line + 1,
-  );
+  const matches = parseSource(api, rule, text).findAll(rule.config);
+  return outermost(matches).map((node) => node.range().start.line + 1);
 }
 
 export function applyFix(api: Api, rule: Rule, text: string): string {
@@ -113,16 +121,19 @@ export function applyFix(api: Api, rule: Rule, text: string): string {
 }
 
 function parseSource(api: Api, rule: Rule, text: string): SgNode {
-  return api.parse(LANGUAGES[rule.language]![0], text).root();
+  const [language] = LANGUAGES[rule.language]!;
+  return api.parse(language, text).root();
 }
 
 function outermost(nodes: readonly SgNode[]): SgNode[] {
-  const kept: SgNode[] = [];
-  for (const node of nodes.toSorted(
+  const outerFirst = nodes.toSorted(
     (a, b) =>
       a.range().start.index - b.range().start.index || b.range().end.index - a.range().end.index,
-  )) {
-    if (node.range().start.index >= (kept.at(-1)?.range().end.index ?? 0)) kept.push(node);
+  );
+  const kept: SgNode[] = [];
+  for (const node of outerFirst) {
+    const keptEnd = kept.at(-1)?.range().end.index ?? 0;
+    if (node.range().start.index >= keptEnd) kept.push(node);
   }
   return kept;
 }
@@ -132,18 +143,21 @@ function outermost(nodes: readonly SgNode[]): SgNode[] {
  */
 function expandFixTemplate(fix: string, node: SgNode, text: string): string {
   const { line, column } = node.range().start;
-  const indent = /^\s*/.exec(text.split('\n')[line]!.slice(0, column))![0];
-  return fix
-    .replaceAll('\n', `\n${indent}`)
-    .replaceAll(
-      /\$\$\$([A-Z_][A-Z0-9_]*)|\$([A-Z_][A-Z0-9_]*)/g,
-      (_, many: string | undefined, one: string | undefined) => {
-        if (one !== undefined) return node.getMatch(one)?.text() ?? node.getTransformed(one) ?? '';
-        const nodes = node.getMultipleMatches(many!);
-        if (nodes.length === 0) return '';
-        return textBetween(text, nodes[0]!.range().start, nodes.at(-1)!.range().end);
-      },
-    );
+  const beforeMatch = text.split('\n')[line]!.slice(0, column);
+  const indent = beforeMatch.replace(/\S.*/s, '');
+
+  const expand = (variable: string): string => {
+    if (!variable.startsWith('$$$')) {
+      const name = variable.slice(1);
+      return node.getMatch(name)?.text() ?? node.getTransformed(name) ?? '';
+    }
+    const nodes = node.getMultipleMatches(variable.slice(3));
+    const first = nodes.at(0);
+    const last = nodes.at(-1);
+    if (first === undefined || last === undefined) return '';
+    return textBetween(text, first.range().start, last.range().end);
+  };
+  return fix.replaceAll('\n', `\n${indent}`).replaceAll(/(?:\$\$\$|\$)[A-Z_][A-Z0-9_]*/g, expand);
 }
 
 interface Position {

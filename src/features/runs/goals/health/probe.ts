@@ -14,8 +14,9 @@
  * cannot.
  */
 import { join } from 'node:path';
+import { sum } from '../../../../core/kernel/collections.ts';
 import { narrow } from '../../checks/io/for-programs.ts';
-import { runChild } from '../programs/child.ts';
+import { type ChildResult, runChild } from '../programs/child.ts';
 import {
   type Check,
   formatCount,
@@ -43,22 +44,40 @@ const SLOW_SHARE = 0.2;
  */
 const SLOW_FLOOR_MS = 300;
 
+/** A test run whose runner printed the names of the tests. */
+type NamedTestRun = TestRun & { readonly states: NonNullable<TestRun['states']> };
+
+/** A flaky test, or a whole flaky check. `file` is '' if unknown. */
+interface Flaky {
+  readonly file: string;
+  readonly line: number | null;
+  readonly title: string;
+  readonly detail: string;
+  /** The options that make it fail, or '' if it needs none. */
+  readonly how: string;
+}
+
 const probe = openProbe();
 
-async function main({ question, note, left, baseline, measure }: Probe): Promise<void> {
-  const usable = question.checks.filter((check) =>
-    /^(?:green|red)$/.test(baseline(check)?.status ?? ''),
-  );
-  if (usable.length === 0) {
-    note(
-      question.checks.length === 0
-        ? 'no checks to run'
-        : 'no check could run on the base commit, so none was re-run',
-    );
+async function main({ question, note, left, baseline }: Probe): Promise<void> {
+  if (question.checks.length === 0) {
+    note('no checks to run');
+    return;
+  }
+  // The duration on the base commit of each check that could run there.
+  const usable = new Map<Check, number>();
+  for (const check of question.checks) {
+    const verdict = baseline(check);
+    if (verdict?.status === 'green' || verdict?.status === 'red') {
+      usable.set(check, verdict.durationMs);
+    }
+  }
+  if (usable.size === 0) {
+    note('no check could run on the base commit, so none was re-run');
     return;
   }
 
-  const baselineMs = usable.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
+  const baselineMs = sum(usable.values());
   if (baselineMs > left()) {
     note(
       `checks were not re-run: together they take ${formatDuration(baselineMs)}, and ${formatDuration(Math.max(0, left()))} were left`,
@@ -67,98 +86,128 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
   }
 
   const leftAfterReruns = left() * (1 - RERUN_TIME_SHARE);
-  const workspace = question.workspace;
-  const runs = new Map<Check, TestRun[]>(
-    usable
-      .filter((check) => check.kind === 'tests' && !isTypeOnlyCheck(check))
-      .map((check) => [check, []]),
-  );
+  const runs = new Map<Check, TestRun[]>();
+  for (const check of usable.keys()) {
+    if (check.kind === 'tests' && !isTypeOnlyCheck(check)) runs.set(check, []);
+  }
 
-  // Run each check alone. This measures its duration and serves as the first rerun of the tests.
+  const soloMs = await timeEachCheck(usable, runs);
+  const serial = await timeSerialTests(runs, soloMs);
+  await measureParallelChecks(soloMs);
+
+  const stableChecks: string[] = [];
+  for (const [check, testRuns] of runs) {
+    const soloDurationMs = soloMs.get(check);
+    if (soloDurationMs === undefined) continue;
+    await rerunTests(check, testRuns, soloDurationMs, leftAfterReruns);
+
+    const flaky = reportFlakyTests(check, testRuns);
+    if (flaky === 0 && testRuns.length >= RERUNS_MIN) {
+      stableChecks.push(`${check.name} gave the same result in ${testRuns.length} more runs`);
+    }
+
+    const serialHow = serialOptions(check)?.join(' ');
+    const serialRun = testRuns.find((run) => serial.has(check) && run.how === serialHow);
+    reportSlowTests(check, serialRun ?? testRuns[0]!);
+  }
+
+  reportTestTimes(runs, serial);
+  reportStableChecks(stableChecks);
+}
+
+/**
+ * Runs each check alone, and returns the durations of those that ended in time. For a test check,
+ * this is also the first rerun, and is added to `runs`.
+ */
+async function timeEachCheck(
+  baselineDurations: ReadonlyMap<Check, number>,
+  runs: ReadonlyMap<Check, TestRun[]>,
+): Promise<Map<Check, number>> {
+  const { left, note } = probe;
+  const { workspace } = probe.question;
   const soloMs = new Map<Check, number>();
-  for (const check of usable) {
-    if (left() < baseline(check)!.durationMs) {
+  for (const [check, baselineMs] of baselineDurations) {
+    if (left() < baselineMs) {
       note(`${check.name}: not re-run (time limit reached)`);
       continue;
     }
+
     const testRuns = runs.get(check);
     if (testRuns === undefined) {
-      const ended = await runChild({
-        command: check.command,
-        cwd: join(workspace, check.directory),
-        top: workspace,
-        timeoutMs: left(),
-      });
-      if (ended.ended === 'exit') soloMs.set(check, ended.ms);
+      const result = await runCheck(check);
+      if (result.ended === 'exit') soloMs.set(check, result.ms);
     } else {
       const run = await runTests(workspace, check, [], left());
       testRuns.push(run);
       if (run.ended === 'exit') soloMs.set(check, run.ms);
     }
   }
+  return soloMs;
+}
 
-  // Time each test check with one test file at a time, if its runner supports that and enough time
-  // is left.
+function runCheck({ command, directory }: Check): Promise<ChildResult> {
+  const top = probe.question.workspace;
+  return runChild({ command, cwd: join(top, directory), top, timeoutMs: probe.left() });
+}
+
+/**
+ * Times each test check with one test file at a time, if its runner supports that and enough time
+ * is left. Adds each execution to `runs`.
+ */
+async function timeSerialTests(
+  runs: ReadonlyMap<Check, TestRun[]>,
+  soloMs: ReadonlyMap<Check, number>,
+): Promise<Map<Check, number>> {
+  const { left, question } = probe;
   const serial = new Map<Check, number>();
   for (const [check, testRuns] of runs) {
     const options = serialOptions(check);
     const soloDurationMs = soloMs.get(check);
     if (soloDurationMs === undefined || options === null || left() < soloDurationMs * 4) continue;
-    const run = await runTests(workspace, check, options, left());
+
+    const run = await runTests(question.workspace, check, options, left());
     testRuns.push(run);
     if (run.ended === 'exit') serial.set(check, run.ms);
   }
+  return serial;
+}
 
-  await measureParallelChecks(soloMs);
+/** Adds reruns to `testRuns`, shuffling every other one if the runner supports it. */
+async function rerunTests(
+  check: Check,
+  testRuns: TestRun[],
+  soloDurationMs: number,
+  leftAfterReruns: number,
+): Promise<void> {
+  const { left, note, question } = probe;
+  const shuffled = (await shuffledOptions(question.workspace, check)) ?? [];
+  while (testRuns.length < RERUNS_MAX && left() > soloDurationMs * 1.5) {
+    const isOptional = testRuns.length >= RERUNS_MIN;
+    if (isOptional && left() - soloDurationMs <= leftAfterReruns) break;
+    const options = testRuns.length % 2 === 0 ? shuffled : [];
+    testRuns.push(await runTests(question.workspace, check, options, left()));
+  }
 
-  // Rerun the tests to find flaky ones, shuffling every other run if the runner supports it.
-  const stableChecks: string[] = [];
-  for (const [check, testRuns] of runs) {
-    const soloDurationMs = soloMs.get(check);
-    if (soloDurationMs === undefined) continue;
-    const shuffled = await shuffledOptions(workspace, check);
-    while (
-      testRuns.length < RERUNS_MAX &&
-      left() > soloDurationMs * 1.5 &&
-      (testRuns.length < RERUNS_MIN || left() - soloDurationMs > leftAfterReruns)
-    ) {
-      testRuns.push(
-        await runTests(
-          workspace,
-          check,
-          shuffled !== null && testRuns.length % 2 === 0 ? shuffled : [],
-          left(),
-        ),
-      );
-    }
-
-    if (testRuns.length < RERUNS_MIN) {
-      note(
-        `${check.name}: ${testRuns.length === 1 ? 're-run only once' : 'not re-run'} (one run takes ${formatDuration(soloDurationMs)}), so flaky tests may be missed`,
-      );
-    }
-    const flaky = reportFlakyTests(check, testRuns);
-    if (flaky === 0 && testRuns.length >= RERUNS_MIN) {
-      stableChecks.push(`${check.name} gave the same result in ${testRuns.length} more runs`);
-    }
-    reportSlowTests(
-      check,
-      testRuns.find(
-        (run) =>
-          serial.has(check) && run.how !== '' && run.how === (serialOptions(check) ?? []).join(' '),
-      ) ?? testRuns[0]!,
+  if (testRuns.length < RERUNS_MIN) {
+    const howOften = testRuns.length === 1 ? 're-run only once' : 'not re-run';
+    note(
+      `${check.name}: ${howOften} (one run takes ${formatDuration(soloDurationMs)}), so flaky tests may be missed`,
     );
   }
+}
 
-  reportTestTimes(runs, serial);
-  if (stableChecks.length > 0) {
-    measure({
-      name: 'flaky-tests',
-      value: 0,
-      unit: 'tests',
-      text: `no flaky test seen: ${stableChecks.length > 3 ? `${stableChecks.length} checks gave the same result in ${RERUNS_MIN} or more runs` : stableChecks.join(', ')}`,
-    });
+function reportStableChecks(descriptions: readonly string[]): void {
+  if (descriptions.length === 0) return;
+  let summary = descriptions.join(', ');
+  if (descriptions.length > 3) {
+    summary = `${descriptions.length} checks gave the same result in ${RERUNS_MIN} or more runs`;
   }
+  probe.measure({
+    name: 'flaky-tests',
+    value: 0,
+    unit: 'tests',
+    text: `no flaky test seen: ${summary}`,
+  });
 }
 
 /**
@@ -179,8 +228,9 @@ function reportTestTimes(
       .toSorted((a, b) => a - b);
     return times[Math.floor((times.length - 1) / 2)]!;
   };
-  const serialMs = [...serial.values()].reduce((sum, ms) => sum + ms, 0);
-  const parallelMs = [...serial.keys()].reduce((sum, check) => sum + medianMs(check), 0);
+  const serialMs = sum(serial.values());
+  const parallelMs = sum([...serial.keys()].map(medianMs));
+
   probe.measure({
     name: 'tests-serial',
     value: Math.round(serialMs),
@@ -200,36 +250,32 @@ function reportTestTimes(
  * checks read.
  */
 async function measureParallelChecks(soloMs: ReadonlyMap<Check, number>): Promise<void> {
-  const { left, measure, question, baseline } = probe;
-  const concurrentChecks = [...soloMs.keys()].filter(({ kind }) => kind !== 'build');
-  const sum = concurrentChecks.reduce((total, check) => total + soloMs.get(check)!, 0);
-  if (concurrentChecks.length < 2 || left() < sum * 2) return;
+  const { left, measure, baseline } = probe;
+  const timedChecks = [...soloMs].filter(([{ kind }]) => kind !== 'build');
+  const checks = timedChecks.map(([check]) => check);
+  const sequenceMs = sum(timedChecks.map(([, durationMs]) => durationMs));
+  if (checks.length < 2 || left() < sequenceMs * 2) return;
+
   const began = performance.now();
-  const ends = await Promise.all(
-    concurrentChecks.map((check) =>
-      runChild({
-        command: check.command,
-        cwd: join(question.workspace, check.directory),
-        top: question.workspace,
-        timeoutMs: left(),
-      }),
-    ),
-  );
+  const results = await Promise.all(checks.map(runCheck));
   const ms = performance.now() - began;
-  if (ends.some((end) => end.ended !== 'exit')) return;
-  const failedInParallel = concurrentChecks.filter(
-    (check, n) => baseline(check)!.status === 'green' && ends[n]!.code !== 0,
+  if (results.some(({ ended }) => ended !== 'exit')) return;
+
+  const durations = timedChecks.map(
+    ([{ name }, durationMs]) => `${name} ${formatDuration(durationMs)}`,
   );
   measure({
     name: 'checks-serial',
-    value: Math.round(sum),
+    value: Math.round(sequenceMs),
     unit: 'ms',
-    text: `${formatCount(concurrentChecks.length, 'check')} in sequence: ${formatDuration(sum)} (${concurrentChecks.map((check) => `${check.name} ${formatDuration(soloMs.get(check)!)}`).join(', ')})`,
+    text: `${formatCount(checks.length, 'check')} in sequence: ${formatDuration(sequenceMs)} (${durations.join(', ')})`,
   });
+
+  const failed = checks
+    .filter((check, n) => baseline(check)?.status === 'green' && results[n]!.code !== 0)
+    .map(({ name }) => name);
   const failureSuffix =
-    failedInParallel.length === 0
-      ? ''
-      : `, but ${failedInParallel.map(({ name }) => name).join(', ')} failed when run in parallel`;
+    failed.length === 0 ? '' : `, but ${failed.join(', ')} failed when run in parallel`;
   measure({
     name: 'checks-parallel',
     value: Math.round(ms),
@@ -241,83 +287,75 @@ async function measureParallelChecks(soloMs: ReadonlyMap<Check, number>): Promis
 /** Reports the tests that both passed and failed on the same tree, and returns their number. */
 function reportFlakyTests(check: Check, testRuns: readonly TestRun[]): number {
   const completed = testRuns.filter((run) => run.ended === 'exit');
-  const named = completed.filter((run) => run.states !== null);
-  const names = new Set(named.flatMap((run) => [...run.states!.keys()]));
+  const named = completed.filter((run): run is NamedTestRun => run.states !== null);
+  const names = new Set(named.flatMap((run) => [...run.states.keys()]));
   const flaky = [...names].filter((name) => {
-    const states = named.map((run) => run.states!.get(name));
+    const states = named.map((run) => run.states.get(name));
     return states.includes('pass') && states.includes('fail');
   });
 
   for (const name of flaky.slice(0, FLAKY_MAX)) {
-    const ran = named.filter((run) => /^(?:pass|fail)$/.test(run.states!.get(name) ?? ''));
-    const failed = ran.filter((run) => run.states!.get(name) === 'fail');
+    const ran = named.filter((run) => /^(?:pass|fail)$/.test(run.states.get(name) ?? ''));
+    const failed = ran.filter((run) => run.states.get(name) === 'fail');
     const timed = ran
       .flatMap((run) => run.timed)
-      .find((one) => `${one.file}:${one.line} ${one.name}` === name);
-    const file = timed?.file ?? fileFromTestName(name);
+      .find((test) => `${test.file}:${test.line} ${test.name}` === name);
     const failsOnlyWithOptions =
       failed.every((run) => run.how !== '') && ran.some((run) => run.how === '');
-    reportFlaky(
-      file,
-      timed?.line ?? null,
-      `${timed?.name ?? name}: failed in ${failed.length} of ${ran.length} runs of the same tree`,
-      describeOutcomes(ran, name),
-      failsOnlyWithOptions ? failed[0]!.how : '',
-    );
+    reportFlaky(check, {
+      file: timed?.file ?? fileFromTestName(name),
+      line: timed?.line ?? null,
+      title: `${timed?.name ?? name}: failed in ${failed.length} of ${ran.length} runs of the same tree`,
+      detail: describeOutcomes(ran, (run) => (failed.includes(run) ? 'failed' : 'passed')),
+      how: failsOnlyWithOptions ? failed[0]!.how : '',
+    });
   }
   if (flaky.length > FLAKY_MAX) {
     probe.note(`${check.name}: ${flaky.length - FLAKY_MAX} more flaky tests`);
   }
 
-  const codes = new Set(completed.map((run) => run.code === 0));
   // Some executions named no tests, but the exit codes differ, so report the whole check as flaky.
-  if (flaky.length === 0 && codes.size > 1 && named.length < completed.length) {
-    reportFlaky(
-      '',
-      null,
-      `${check.name}: passed in ${completed.filter((run) => run.code === 0).length} of ${completed.length} runs of the same tree`,
-      completed
-        .map(
-          (run, n) => `run ${n + 1}${run.how === '' ? '' : ` (${run.how})`}: exit code ${run.code}`,
-        )
-        .join('\n'),
-      '',
-    );
-  }
-  return flaky.length;
-
-  function reportFlaky(
-    file: string,
-    line: number | null,
-    title: string,
-    detail: string,
-    how: string,
-  ): void {
-    const options = how === '' ? {} : { options: how.split(' ') };
-    const part = file === '' || how !== '' ? null : narrow(check, [file]);
-    const command = withNpx(part ?? narrow(check, null, options) ?? check.command);
-    probe.finding({
-      kind: 'flaky',
-      title: file === '' ? title : `${file}: ${title}`,
-      detail,
-      path: file === '' ? null : file,
-      line,
-      show: inDirectory(check.directory, `for i in 1 2 3 4 5; do ${command} || break; done`),
+  const passes = completed.filter((run) => run.code === 0).length;
+  const hasMixedResults = passes > 0 && passes < completed.length;
+  if (flaky.length === 0 && hasMixedResults && named.length < completed.length) {
+    reportFlaky(check, {
+      file: '',
+      line: null,
+      title: `${check.name}: passed in ${passes} of ${completed.length} runs of the same tree`,
+      detail: describeOutcomes(completed, (run) => `exit code ${run.code}`),
+      how: '',
     });
   }
+  return flaky.length;
 }
 
-function describeOutcomes(runs: readonly TestRun[], name: string): string {
-  return runs
-    .map(
-      (run, n) =>
-        `run ${n + 1}${run.how === '' ? '' : ` (${run.how})`}: ${run.states!.get(name) === 'pass' ? 'passed' : 'failed'}`,
-    )
-    .join('\n');
+function reportFlaky(check: Check, { file, line, title, detail, how }: Flaky): void {
+  const options = how === '' ? {} : { options: how.split(' ') };
+  const fileCommand = file === '' || how !== '' ? null : narrow(check, [file]);
+  const command = withNpx(fileCommand ?? narrow(check, null, options) ?? check.command);
+  probe.finding({
+    kind: 'flaky',
+    title: file === '' ? title : `${file}: ${title}`,
+    detail,
+    path: file === '' ? null : file,
+    line,
+    show: inDirectory(check.directory, `for i in 1 2 3 4 5; do ${command} || break; done`),
+  });
+}
+
+function describeOutcomes<Run extends TestRun>(
+  runs: readonly Run[],
+  outcome: (run: Run) => string,
+): string {
+  const lines = runs.map((run, n) => {
+    const options = run.how === '' ? '' : ` (${run.how})`;
+    return `run ${n + 1}${options}: ${outcome(run)}`;
+  });
+  return lines.join('\n');
 }
 
 function fileFromTestName(name: string): string {
-  const first = name.split(' > ')[0]!;
+  const [first = ''] = name.split(' > ');
   return /\.[cm]?[jt]sx?$/.test(first) ? first.replace(/^\.\//, '') : '';
 }
 
@@ -328,62 +366,67 @@ function fileFromTestName(name: string): string {
 function reportSlowTests(check: Check, run: TestRun): void {
   if (run.ended !== 'exit' || run.timed.length < 2) return;
 
-  const share = (ms: number): string => `${Math.round((100 * ms) / run.ms)} %`;
   const isSlow = (ms: number): boolean =>
     ms > SLOW_MS || (ms > SLOW_FLOOR_MS && ms > run.ms * SLOW_SHARE);
   const slow = run.timed
     .filter((test) => !test.parent && isSlow(test.ms))
     .toSorted((a, b) => b.ms - a.ms);
+  reportSlowestTests(check, run, slow);
+  reportSlowestFile(check, run, slow[0]);
+}
+
+/** Reports the `slow` tests, which are sorted slowest first, as one finding. */
+function reportSlowestTests(check: Check, run: TestRun, slow: readonly TimedTest[]): void {
+  const [slowest] = slow;
+  if (slowest === undefined) return;
+
   const name = (test: TimedTest): string =>
     test.file === '' || test.name.startsWith(test.file) ? test.name : `${test.file} > ${test.name}`;
-
-  if (slow.length > 0) {
-    const [first] = slow as [TimedTest];
-    const sum = slow.reduce((total, test) => total + test.ms, 0);
-    const rest =
-      slow.length === 1 ? '' : `; ${slow.length} such tests take ${formatDuration(sum)} together`;
-    const one = first.file === '' ? null : narrow(check, [first.file]);
-    const pattern = /^node\b/.test(one ?? '')
-      ? ` --test-name-pattern=${shellWord(first.name)}`
-      : '';
-    probe.finding({
-      kind: 'slow',
-      title: `${name(first)} takes ${formatDuration(first.ms)}, ${share(first.ms)} of ${check.name}${rest}`,
-      detail:
-        slow
-          .slice(0, SLOW_NAMED)
-          .map((test) => `${formatDuration(test.ms)}  ${name(test)}`)
-          .join('\n') + (slow.length > SLOW_NAMED ? `\nand ${slow.length - SLOW_NAMED} more` : ''),
-      path: first.file === '' ? null : first.file,
-      line: first.line === 0 ? null : first.line,
-      show: inDirectory(
-        check.directory,
-        withNpx((one ?? check.command).replace(/^node --test\b/, `node --test${pattern}`)),
-      ),
-    });
+  const percent = Math.round((100 * slowest.ms) / run.ms);
+  let title = `${name(slowest)} takes ${formatDuration(slowest.ms)}, ${percent} % of ${check.name}`;
+  if (slow.length > 1) {
+    const totalMs = sum(slow.map(({ ms }) => ms));
+    title += `; ${slow.length} such tests take ${formatDuration(totalMs)} together`;
   }
 
+  const lines = slow
+    .slice(0, SLOW_NAMED)
+    .map((test) => `${formatDuration(test.ms)}  ${name(test)}`);
+  if (slow.length > SLOW_NAMED) lines.push(`and ${slow.length - SLOW_NAMED} more`);
+
+  const fileCommand = slowest.file === '' ? null : narrow(check, [slowest.file]);
+  const usesNode = /^node\b/.test(fileCommand ?? '');
+  const pattern = usesNode ? ` --test-name-pattern=${shellWord(slowest.name)}` : '';
+  const command = (fileCommand ?? check.command).replace(/^node --test\b/, `node --test${pattern}`);
+  probe.finding({
+    kind: 'slow',
+    title,
+    detail: lines.join('\n'),
+    path: slowest.file === '' ? null : slowest.file,
+    line: slowest.line === 0 ? null : slowest.line,
+    show: inDirectory(check.directory, withNpx(command)),
+  });
+}
+
+/** Reports the slowest file, unless it is slow mainly because of `reportedTest`. */
+function reportSlowestFile(check: Check, run: TestRun, reportedTest: TimedTest | undefined): void {
   const files = new Map<string, number>();
   for (const test of run.timed) {
     if (test.file !== '' && test.nesting === 0 && !test.whole) {
       files.set(test.file, (files.get(test.file) ?? 0) + test.ms);
     }
   }
-  const [file, ms] = [...files].toSorted((a, b) => b[1] - a[1])[0] ?? ['', 0];
-  // Skip a file that is slow mainly because of the single test reported above.
-  if (
-    files.size < 2 ||
-    !(ms > SLOW_MS && ms > run.ms * SLOW_SHARE) ||
-    (slow[0]?.file === file && slow[0].ms > ms * 0.6)
-  ) {
-    return;
-  }
+
+  const slowestFirst = [...files].toSorted((a, b) => b[1] - a[1]);
+  const [file, ms] = slowestFirst[0] ?? ['', 0];
+  const isSlow = ms > SLOW_MS && ms > run.ms * SLOW_SHARE;
+  const isExplained = reportedTest?.file === file && reportedTest.ms > ms * 0.6;
+  if (files.size < 2 || !isSlow || isExplained) return;
 
   probe.finding({
     kind: 'slow',
     title: `${file} takes ${formatDuration(ms)} of the ${formatDuration(run.ms)} that ${check.name} takes serially; parallel runs cannot be faster than this file`,
-    detail: [...files]
-      .toSorted((a, b) => b[1] - a[1])
+    detail: slowestFirst
       .slice(0, SLOW_NAMED)
       .map(([path, took]) => `${formatDuration(took)}  ${path}`)
       .join('\n'),
@@ -398,9 +441,8 @@ function reportSlowTests(check: Check, run: TestRun): void {
  * a shell.
  */
 function withNpx(line: string): string {
-  return /^(?:\w+=\S*\s+)*(?:tap|borp|mocha|vitest|jest|ava|tape)\b/.test(line)
-    ? line.replace(/^((?:\w+=\S*\s+)*)/, '$1npx ')
-    : line;
+  if (!/^(?:\w+=\S*\s+)*(?:tap|borp|mocha|vitest|jest|ava|tape)\b/.test(line)) return line;
+  return line.replace(/^((?:\w+=\S*\s+)*)/, '$1npx ');
 }
 
 await main(probe);

@@ -37,6 +37,8 @@ export interface TestRun {
   readonly timed: readonly TimedTest[];
 }
 
+type TestEvents = ReturnType<typeof readEvents>;
+
 /** Each runner's options for running one test file at a time. */
 const SERIAL: Readonly<Record<string, readonly string[]>> = {
   node: ['--test-concurrency=1'],
@@ -55,10 +57,10 @@ const SHUFFLED: Readonly<Record<string, readonly string[]>> = {
 
 export function serialOptions(check: Check): readonly string[] | null {
   const options = SERIAL[runnerOf(check) ?? ''] ?? null;
+  if (options === null) return null;
   // Do not override an option that the repository's command already sets.
-  return options === null || options.some((option) => check.command.includes(option.split('=')[0]!))
-    ? null
-    : options;
+  const isSet = options.some((option) => check.command.includes(option.replace(/=.*/, '')));
+  return isSet ? null : options;
 }
 
 export async function shuffledOptions(
@@ -66,7 +68,7 @@ export async function shuffledOptions(
   check: Check,
 ): Promise<readonly string[] | null> {
   const options = SHUFFLED[runnerOf(check) ?? ''] ?? null;
-  if (options === null || check.command.includes(options[0]!)) return null;
+  if (options === null || options.some((option) => check.command.includes(option))) return null;
   if (runnerOf(check) !== 'node') return options;
   // Only newer versions of Node support this option.
   const { code } = await runChild({
@@ -79,9 +81,8 @@ export async function shuffledOptions(
 }
 
 export function reporterOptions(check: Check): readonly string[] {
-  return runnerOf(check) === 'node' && !check.command.includes('--test-reporter')
-    ? [`--test-reporter=${plainJavaScriptPath(import.meta.url, '../programs/test-events')}`]
-    : [];
+  if (runnerOf(check) !== 'node' || check.command.includes('--test-reporter')) return [];
+  return [`--test-reporter=${plainJavaScriptPath(import.meta.url, '../programs/test-events')}`];
 }
 
 /**
@@ -96,39 +97,34 @@ export async function runTests(
   timeoutMs: number,
 ): Promise<TestRun> {
   const command = narrow(check, null, { options: [...reporterOptions(check), ...options] });
-  const ended = await runChild({
+  const { ended, code, ms, stdout, stderr } = await runChild({
     command: command ?? check.command,
     cwd: join(top, check.directory),
     top,
     timeoutMs,
   });
-  const all = readEvents(ended.stdout);
-  // An event with `whole` stands for a whole file. Drop it if one of the file's tests failed, which
-  // already explains the file's result. It is needed otherwise, for example if the file could not
-  // be loaded.
-  const events = all.filter(
-    (one) =>
-      !one.whole ||
-      !all.some((other) => !other.whole && other.file === one.file && other.state === 'fail'),
-  );
+  const run = { how: options.join(' '), ended, code, ms };
+
+  const events = withoutExplainedFiles(readEvents(stdout));
+  if (events.length === 0) {
+    const output = plain(`${stdout}\n${stderr}`).replaceAll(`${top}/`, '');
+    return { ...run, states: parseTestStates(output), timed: fromText(stdout) };
+  }
+
   const relative = (file: string): string =>
     file.startsWith(`${top}/`) ? file.slice(top.length + 1) : file;
-  const timed =
-    events.length > 0
-      ? fromEvents(events.map((event) => ({ ...event, file: relative(event.file) })))
-      : fromText(ended.stdout);
-  const states =
-    events.length > 0
-      ? worstStates(timed.map(({ file, line, name, state }) => [`${file}:${line} ${name}`, state]))
-      : parseTestStates(plain(`${ended.stdout}\n${ended.stderr}`).replaceAll(`${top}/`, ''));
-  return {
-    how: options.join(' '),
-    ended: ended.ended,
-    code: ended.code,
-    ms: ended.ms,
-    states,
-    timed,
-  };
+  const timed = fromEvents(events.map((event) => ({ ...event, file: relative(event.file) })));
+  return { ...run, states: worstStates(timed), timed };
+}
+
+/**
+ * Drops the event for a whole file if one of the file's tests failed, which already explains the
+ * file's result. It is needed otherwise, for example if the file could not be loaded.
+ */
+function withoutExplainedFiles(events: TestEvents): TestEvents {
+  const hasFailedTest = (file: string): boolean =>
+    events.some((event) => !event.whole && event.file === file && event.state === 'fail');
+  return events.filter(({ whole, file }) => !whole || !hasFailedTest(file));
 }
 
 function parseTestStates(text: string): TestRun['states'] {
@@ -140,20 +136,18 @@ function parseTestStates(text: string): TestRun['states'] {
  * Tests generated in a loop can share a name and line. They count as one test with the worst of
  * their results.
  */
-function worstStates(
-  rows: readonly (readonly [string, TimedTest['state']])[],
-): ReadonlyMap<string, TimedTest['state']> {
+function worstStates(tests: readonly TimedTest[]): ReadonlyMap<string, TimedTest['state']> {
   const order = { fail: 2, pass: 1, skip: 0 };
   const states = new Map<string, TimedTest['state']>();
-  for (const [name, state] of rows) {
-    if (order[state] > order[states.get(name) ?? 'skip'] || !states.has(name)) {
-      states.set(name, state);
-    }
+  for (const { file, line, name, state } of tests) {
+    const key = `${file}:${line} ${name}`;
+    const worst = states.get(key);
+    if (worst === undefined || order[state] > order[worst]) states.set(key, state);
   }
   return states;
 }
 
-function fromEvents(events: ReturnType<typeof readEvents>): TimedTest[] {
+function fromEvents(events: TestEvents): TimedTest[] {
   // Nested tests finish before their parent, so a parent directly follows a more deeply nested
   // event of the same file.
   const last = new Map<string, number>();
@@ -173,16 +167,15 @@ function fromText(text: string): TimedTest[] {
         line,
       );
     if (match === null) continue;
-    const name = match[1]!;
-    const file =
-      / > /.test(name) && /\.[cm]?[jt]sx?$/.test(name.split(' > ')[0]!)
-        ? name.split(' > ')[0]!
-        : '';
+
+    const [, name = '', duration, unit] = match;
+    const [firstPart = ''] = name.split(' > ');
+    const startsWithFile = name.includes(' > ') && /\.[cm]?[jt]sx?$/.test(firstPart);
     found.push({
       name,
-      file,
+      file: startsWithFile ? firstPart : '',
       line: 0,
-      ms: Number(match[2]) * (match[3] === 's' ? 1000 : 1),
+      ms: Number(duration) * (unit === 's' ? 1000 : 1),
       state: 'pass',
       parent: false,
       whole: false,

@@ -53,11 +53,11 @@ async function main({ question, note, left }: Probe): Promise<void> {
   const isExplicit = question.goal === 'lint';
   const linters = await detectLinters(probe, isExplicit);
   if (linters.length === 0) {
-    note(
-      isExplicit
-        ? 'no linter found (supported: eslint, oxlint, biome, standard, prettier, ruff, black)'
-        : 'no check runs a linter with automatic fixes',
-    );
+    if (isExplicit) {
+      note('no linter found (supported: eslint, oxlint, biome, standard, prettier, ruff, black)');
+    } else {
+      note('no check runs a linter with automatic fixes');
+    }
     return;
   }
 
@@ -80,15 +80,17 @@ async function main({ question, note, left }: Probe): Promise<void> {
       continue;
     }
 
-    const found = [...before.counts.keys()].filter((path) => files.has(path));
-    const total = sum(found.flatMap((path) => [...before.counts.get(path)!.values()]));
-    const excludedRules = isExplicit
-      ? []
-      : CHANGES_BEHAVIOUR.filter((rule) => before.fixable?.has(rule) === true);
+    const found = new Map([...before.counts].filter(([path]) => files.has(path)));
+    const total = sum([...found.values()].flatMap((counts) => [...counts.values()]));
+    const excludedRules = CHANGES_BEHAVIOUR.filter(
+      (rule) => !isExplicit && before.fixable?.has(rule) === true,
+    );
     const hasNoFixes =
       before.fixable !== null && [...before.fixable].every((rule) => excludedRules.includes(rule));
     const repairs =
-      total === 0 || hasNoFixes ? [] : await tryRepairs(linter, before, found, excludedRules);
+      total === 0 || hasNoFixes
+        ? []
+        : await tryRepairs(linter, found, before.fixable, excludedRules);
     if (typeof repairs === 'string') {
       note(`${name} could not apply its fixes: ${repairs}`);
       continue;
@@ -100,10 +102,8 @@ async function main({ question, note, left }: Probe): Promise<void> {
       );
     }
     if (repairs.length === 0) {
-      const rest =
-        total === 0
-          ? 'no findings'
-          : `${formatCount(total, 'finding')}, none with an automatic fix`;
+      const unfixable = `${formatCount(total, 'finding')}, none with an automatic fix`;
+      const rest = total === 0 ? 'no findings' : unfixable;
       note(`${name}: ${rest} (${formatDuration(performance.now() - began)})`);
       continue;
     }
@@ -141,24 +141,18 @@ async function detectLinters(
     }
   }
   if (!isExplicit) return known;
+
   const has = (tool: string, directory: string): boolean =>
     known.some(({ linter }) => linter.command.tool === tool && linter.directory === directory);
   for (const [tool, settings, line] of LINTER_CONFIGS) {
     for (const path of question.files) {
       const directory = dirname(path) === '.' ? '' : dirname(path);
-      if (
-        !settings.test(path.slice(path.lastIndexOf('/') + 1)) ||
-        has(tool, directory) ||
-        has(tool, '')
-      ) {
-        continue;
-      }
-      if (
-        tool === 'ruff' &&
-        !/(?:^|\/)\.?ruff\.toml$/.test(path) &&
-        !/\[tool\.ruff/.test((await read(path)) ?? '')
-      ) {
-        continue;
+      const fileName = path.slice(path.lastIndexOf('/') + 1);
+      if (!settings.test(fileName) || has(tool, directory) || has(tool, '')) continue;
+      // Many tools share this file, so it counts only if it has a section for ruff.
+      if (fileName === 'pyproject.toml') {
+        const text = (await read(path)) ?? '';
+        if (!text.includes('[tool.ruff')) continue;
       }
       known.push({ linter: new Linter(workspace, directory, lintCommand(line)!), mends: null });
     }
@@ -184,18 +178,15 @@ const LINTER_CONFIGS: readonly (readonly [string, RegExp, string])[] = [
  */
 async function tryRepairs(
   linter: Linter,
-  before: Report,
-  found: readonly string[],
+  found: Report['counts'],
+  fixable: Report['fixable'],
   excludedRules: readonly string[],
 ): Promise<readonly Repair[] | string> {
   const { workspace } = probe.question;
-  const candidates = found.filter(
-    (path) =>
-      before.fixable === null ||
-      [...before.counts.get(path)!.keys()].some(
-        (rule) => before.fixable!.has(rule) && !excludedRules.includes(rule),
-      ),
-  );
+  const hasFix = (counts: ReadonlyMap<string, number>): boolean =>
+    fixable === null ||
+    [...counts.keys()].some((rule) => fixable.has(rule) && !excludedRules.includes(rule));
+  const candidates = [...found].filter(([, counts]) => hasFix(counts)).map(([path]) => path);
   const texts = new Map<string, string>();
   for (const path of candidates) texts.set(path, await readFile(join(workspace, path), 'utf8'));
 
@@ -212,18 +203,19 @@ async function tryRepairs(
     const after = await linter.lint(changed, probe.left());
     if (!after.ok) return after.why;
     return changed.flatMap((path): Repair[] => {
-      const beforeCounts = before.counts.get(path)!;
+      const beforeCounts = found.get(path)!;
       const afterCounts = after.counts.get(path) ?? new Map<string, number>();
       const added = [...afterCounts].find(([rule, count]) => count > (beforeCounts.get(rule) ?? 0));
       if (added !== undefined) {
         probe.note(`${path}: the automatic fix would add a finding of ${added[0]}; skipped`);
         return [];
       }
-      const gone = new Map(
-        [...beforeCounts]
-          .map(([rule, count]) => [rule, count - (afterCounts.get(rule) ?? 0)] as const)
-          .filter(([, count]) => count > 0),
-      );
+
+      const gone = new Map<string, number>();
+      for (const [rule, count] of beforeCounts) {
+        const removed = count - (afterCounts.get(rule) ?? 0);
+        if (removed > 0) gone.set(rule, removed);
+      }
       return gone.size === 0 ? [] : [{ path, gone, count: sum(gone.values()) }];
     });
   } finally {
@@ -250,78 +242,27 @@ function report(
     for (const rule of repair.gone.keys()) byRule.set(rule, [...(byRule.get(rule) ?? []), repair]);
   }
 
-  const displayCommandFor = (files: readonly Repair[]): string => {
-    const prefixLength = linter.directory === '' ? 0 : linter.directory.length + 1;
-    const named =
-      files.length <= NAMED_FILES_MAX
-        ? files.map(({ path }) => path.slice(prefixLength))
-        : linter.command.paths;
-    const flag = tool === 'prettier' || tool === 'black' ? ['--check'] : [];
-    return inDirectory(
-      linter.directory,
-      [linter.displayCommand, ...linter.command.options, ...flag, ...named]
-        .map((word, n) => (n === 0 ? word : shellWord(word)))
-        .join(' '),
-    );
-  };
-  const describeFiles = (files: readonly Repair[]): string =>
-    files.length === 1 ? files[0]!.path : formatCount(files.length, 'file');
-
   // Report one finding per rule, unless there are many rules and one finding per task gives a
   // shorter list.
   if (byRule.size <= Math.max(groups.length, RULES_LISTED_MAX)) {
-    for (const [rule, files] of [...byRule].toSorted(
+    const mostFilesFirst = [...byRule].toSorted(
       (a, b) => b[1].length - a[1].length || (a[0] < b[0] ? -1 : 1),
-    )) {
-      const count = sum(files.map((file) => file.gone.get(rule)!));
-      const first = files[0]!;
-      const line = before.lines.get(`${first.path} ${rule}`) ?? null;
-      const title =
-        rule === 'format'
-          ? `${formatCount(files.length, 'file')} not formatted by ${tool}`
-          : `${tool} can fix ${formatCount(count, 'finding')} of ${rule} in ${describeFiles(files)}`;
-      probe.finding({
-        kind: 'fixable',
-        title,
-        detail: files
-          .slice(0, 20)
-          .map(
-            (file) =>
-              `${file.path}:${before.lines.get(`${file.path} ${rule}`) ?? 1}${file.gone.get(rule)! > 1 ? ` (${file.gone.get(rule)} times)` : ''}`,
-          )
-          .join('\n'),
-        path: files.length === 1 ? first.path : null,
-        line: files.length === 1 ? line : null,
-        show: displayCommandFor(files),
-      });
-    }
+    );
+    for (const [rule, files] of mostFilesFirst) reportRule(linter, before, rule, files);
   } else {
-    for (const files of groups) {
-      probe.finding({
-        kind: 'fixable',
-        title: `${tool} can fix ${formatCount(sum(files.map(({ count }) => count)), 'finding')} in ${describeFiles(files)} (${summarizeRules(files)})`,
-        detail: files.map(({ path, count }) => `${path}: ${count}`).join('\n'),
-        path: files.length === 1 ? files[0]!.path : null,
-        line: null,
-        show: displayCommandFor(files),
-      });
-    }
+    for (const files of groups) reportGroup(linter, files);
   }
 
-  groups.forEach((files, n) => {
-    const count = sum(files.map((file) => file.count));
+  let idPrefix = `${goal}-${tool.replace(' ', '-')}`;
+  if (linter.directory !== '') idPrefix += `-${linter.directory.replaceAll('/', '-')}`;
+  for (const [n, files] of groups.entries()) {
+    const findings = formatCount(sum(files.map(({ count }) => count)), `${tool} finding`);
+    const title = `fix ${findings} in ${describeFiles(files)} (${summarizeRules(files)})`;
     probe.task(
       buildTask({
-        id: `${goal}-${tool.replace(' ', '-')}${linter.directory === '' ? '' : `-${linter.directory.replaceAll('/', '-')}`}-${n + 1}`.slice(
-          0,
-          200,
-        ),
-        title:
-          `fix ${formatCount(count, `${tool} finding`)} in ${describeFiles(files)} (${summarizeRules(files)})`.slice(
-            0,
-            500,
-          ),
-        text: `Fix the findings of ${tool} without changing behaviour:\n\n    ${displayCommandFor(files)}\n`,
+        id: `${idPrefix}-${n + 1}`.slice(0, 200),
+        title: title.slice(0, 500),
+        text: `Fix the findings of ${tool} without changing behaviour:\n\n    ${displayCommand(linter, files)}\n`,
         claims: files.map(({ path }) => literalClaim(path)),
         rivals: ['lint-fix'],
         judge: programArgv(import.meta.url, './judge'),
@@ -330,7 +271,67 @@ function report(
         input: JSON.stringify(buildJob(files, linter, before, excludedRules)),
       }),
     );
+  }
+}
+
+/** Reports what the fixes of one rule remove from `files`. */
+function reportRule(linter: Linter, before: Report, rule: string, files: readonly Repair[]): void {
+  const { tool } = linter.command;
+  const places = files.map(({ path, gone }) => ({
+    path,
+    line: before.lines.get(`${path} ${rule}`),
+    count: gone.get(rule)!,
+  }));
+
+  const findings = formatCount(sum(places.map(({ count }) => count)), 'finding');
+  let title = `${tool} can fix ${findings} of ${rule} in ${describeFiles(files)}`;
+  if (rule === 'format') title = `${formatCount(files.length, 'file')} not formatted by ${tool}`;
+
+  const details = places.slice(0, 20).map(({ path, line, count }) => {
+    const times = count > 1 ? ` (${count} times)` : '';
+    return `${path}:${line ?? 1}${times}`;
   });
+  const place = onlyElement(places);
+  probe.finding({
+    kind: 'fixable',
+    title,
+    detail: details.join('\n'),
+    path: place?.path ?? null,
+    line: place?.line ?? null,
+    show: displayCommand(linter, files),
+  });
+}
+
+/** Reports what the fixes remove from the files of one task. */
+function reportGroup(linter: Linter, files: readonly Repair[]): void {
+  const findings = formatCount(sum(files.map(({ count }) => count)), 'finding');
+  probe.finding({
+    kind: 'fixable',
+    title: `${linter.command.tool} can fix ${findings} in ${describeFiles(files)} (${summarizeRules(files)})`,
+    detail: files.map(({ path, count }) => `${path}: ${count}`).join('\n'),
+    path: onlyElement(files)?.path ?? null,
+    line: null,
+    show: displayCommand(linter, files),
+  });
+}
+
+/** Returns the command that shows a user the findings in `files`. */
+function displayCommand(linter: Linter, files: readonly Repair[]): string {
+  const { tool, options, paths } = linter.command;
+  const prefixLength = linter.directory === '' ? 0 : linter.directory.length + 1;
+  const named =
+    files.length <= NAMED_FILES_MAX ? files.map(({ path }) => path.slice(prefixLength)) : paths;
+  const flag = tool === 'prettier' || tool === 'black' ? ['--check'] : [];
+  const args = [...options, ...flag, ...named].map((word) => shellWord(word));
+  return inDirectory(linter.directory, [linter.displayCommand, ...args].join(' '));
+}
+
+function describeFiles(files: readonly Repair[]): string {
+  return onlyElement(files)?.path ?? formatCount(files.length, 'file');
+}
+
+function onlyElement<T>(items: readonly T[]): T | undefined {
+  return items.length === 1 ? items[0] : undefined;
 }
 
 function buildJob(
@@ -380,9 +381,8 @@ function summarizeRules(files: readonly Repair[]): string {
     for (const [rule, count] of gone) counts.set(rule, (counts.get(rule) ?? 0) + count);
   }
   const rules = [...counts].toSorted((a, b) => b[1] - a[1]).map(([rule]) => rule);
-  return rules.length <= 3
-    ? rules.join(', ')
-    : `${rules.slice(0, 3).join(', ')} and ${formatCount(rules.length - 3, 'more rule')}`;
+  if (rules.length <= 3) return rules.join(', ');
+  return `${rules.slice(0, 3).join(', ')} and ${formatCount(rules.length - 3, 'more rule')}`;
 }
 
 await main(probe);

@@ -52,28 +52,41 @@ const TRIES_MAX = 60;
 /** In a larger repository, only the first files in tree order are mutated. */
 const SOURCES_MAX = 3000;
 
+/** The mutants of both phases, and what is needed to report them. */
+interface Plan {
+  readonly checks: readonly Check[];
+  /** The text of each source file. */
+  readonly texts: ReadonlyMap<string, string>;
+  readonly sample: readonly Mutant[];
+  readonly extraMutants: readonly Mutant[];
+  readonly hotFiles: readonly string[];
+  /** Why each hot file was chosen. */
+  readonly why: ReadonlyMap<string, string>;
+}
+
 const probe = openProbe();
 
 /** `question` is the probe's input, and `left()` returns the remaining time in ms. */
 async function main({ question, note, left, read, baseline }: Probe): Promise<void> {
   const checks = question.checks.filter((check) => check.kind === 'tests');
-  const passing = checks.filter((check) => baseline(check)?.status === 'green');
+  if (checks.length === 0) {
+    reportUnmeasured('no check runs tests');
+    return;
+  }
   // A failing test check might be the one that would detect a mutant, so all test checks must pass.
-  const notPassing = checks.filter((check) => !passing.includes(check)).map(({ name }) => name);
-  if (passing.length === 0 || notPassing.length > 0) {
-    reportUnmeasured(
-      checks.length === 0
-        ? 'no check runs tests'
-        : `${notPassing.join(', ')}: does not pass on the base commit`,
-    );
+  const notPassing = checks.filter((check) => baseline(check)?.status !== 'green');
+  if (notPassing.length > 0) {
+    const names = notPassing.map(({ name }) => name).join(', ');
+    reportUnmeasured(`${names}: does not pass on the base commit`);
     return;
   }
 
   // Do not start unless there is time for one unmodified test run plus ten mutants. With coverage,
   // a mutant needs only part of the suite, so less time is required.
-  const runtimeChecks = passing.filter((check) => !isTypeOnlyCheck(check));
+  const runtimeChecks = checks.filter((check) => !isTypeOnlyCheck(check));
   const baselineMs = runtimeChecks.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
-  if (baselineMs * (runtimeChecks.every(supportsCoverage) ? 1.6 : 3) > left()) {
+  const neededMs = baselineMs * (runtimeChecks.every(supportsCoverage) ? 1.6 : 3);
+  if (neededMs > left()) {
     reportUnmeasured(
       `the tests take ${formatDuration(baselineMs)}, and ${formatDuration(Math.max(0, left()))} were left`,
     );
@@ -94,8 +107,9 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     /\.(?:py|go|rs|java|rb)$/.test(path),
   ).length;
   if (otherLanguageFiles > 0) {
+    const verb = otherLanguageFiles === 1 ? 'was' : 'were';
     note(
-      `mutants: only JavaScript and TypeScript are mutated; ${formatCount(otherLanguageFiles, 'file')} in other languages ${otherLanguageFiles === 1 ? 'was' : 'were'} skipped`,
+      `mutants: only JavaScript and TypeScript are mutated; ${formatCount(otherLanguageFiles, 'file')} in other languages ${verb} skipped`,
     );
   }
 
@@ -106,19 +120,13 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
   }
   const all = [...texts].flatMap(([path, text]) => generateMutants(parser, path, text));
   if (all.length < SAMPLE_MIN) {
-    reportUnmeasured(
-      sources.length === 0
-        ? 'no JavaScript or TypeScript source files'
-        : `only ${formatCount(all.length, 'possible mutant')}`,
-    );
+    if (sources.length === 0) reportUnmeasured('no JavaScript or TypeScript source files');
+    else reportUnmeasured(`only ${formatCount(all.length, 'possible mutant')}`);
     return;
   }
 
-  const sample = drawSample(
-    all,
-    SAMPLE,
-    hashSeed([...texts].map(([path, text]) => `${path}\0${text.length}`).join('\n')),
-  );
+  const seed = hashSeed([...texts].map(([path, text]) => `${path}\0${text.length}`).join('\n'));
+  const sample = drawSample(all, SAMPLE, seed);
   const { files: hotFiles, why } = await mostChangedFiles(probe, [...texts.keys()]);
   const extraMutants = extraCandidates(all, hotFiles, sample);
 
@@ -135,93 +143,78 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
   }
 
   try {
-    const outcomes = new Map<Mutant, MutantOutcome>();
-    await runner.tryAll(sample, (mutant, fate) => {
-      outcomes.set(mutant, fate);
-      probe.progress(outcomes.size, sample.length);
-    });
-    reportMutationScore(
-      sample.filter((mutant) => outcomes.has(mutant)).map((mutant) => outcomes.get(mutant)!.fate),
-      runtimeChecks,
-      runner.wholeMs,
-    );
-
-    const reported = { all: 0, byFile: new Map<string, number>(), lines: new Set<string>() };
-    const hasMaxFindings = (path: string): boolean =>
-      (reported.byFile.get(path) ?? 0) >= FINDINGS_PER_FILE;
-    // Reports an undetected mutant, at most once per line and within the limits on findings.
-    const reportIfUndetected = (mutant: Mutant, fate: MutantOutcome): void => {
-      outcomes.set(mutant, fate);
-      if (
-        fate.fate === 'killed' ||
-        fate.fate === 'undecided' ||
-        reported.all >= FINDINGS_MAX ||
-        hasMaxFindings(mutant.path)
-      ) {
-        return;
-      }
-      const at = `${mutant.path}:${mutant.line}`;
-      if (reported.lines.has(at) || (mutant.rank > 1 && fate.fate !== 'unreached')) return;
-      if (
-        !reportUndetected(
-          mutant,
-          fate,
-          texts.get(mutant.path)!,
-          why.get(mutant.path) ?? '',
-          runtimeChecks,
-        )
-      ) {
-        return;
-      }
-      reported.all += 1;
-      reported.lines.add(at);
-      reported.byFile.set(mutant.path, (reported.byFile.get(mutant.path) ?? 0) + 1);
-    };
-
-    const lines = new Set<string>();
-    for (const mutant of sample) {
-      const fate = outcomes.get(mutant);
-      if (fate === undefined || !hotFiles.includes(mutant.path)) continue;
-      lines.add(`${mutant.path}:${mutant.line}`);
-      reportIfUndetected(mutant, fate);
-    }
-    const fromSample = reported.all;
-
-    // Second phase: try the extra mutants, except on lines that the sample has covered. Those of
-    // rank 2 are included only if no test executes them.
-    const rest = extraMutants.filter(
-      (mutant) =>
-        !lines.has(`${mutant.path}:${mutant.line}`) &&
-        (mutant.rank === 1 || runner.isUnreached(mutant)),
-    );
-    let tried = 0;
-    await runner.tryAll(
-      rest,
-      (mutant, fate) => {
-        tried += 1;
-        probe.progress(tried, rest.length);
-        reportIfUndetected(mutant, fate);
-      },
-      () => reported.all >= FINDINGS_MAX,
-    );
-
-    const survived = sample.filter((mutant) =>
-      ['survived', 'unreached'].includes(outcomes.get(mutant)?.fate ?? ''),
-    ).length;
-    const listing = listingNote(survived, fromSample, reported.all - fromSample);
-    if (listing !== null) note(listing);
-    if (reported.all < FINDINGS_MAX && tried > 0 && tried < rest.length) {
-      note(
-        `mutants outside the sample: ${tried} of ${rest.length} tried before the time limit, in ${hotFiles.join(', ')}`,
-      );
-    }
-    if (reported.all === 0 && tried + lines.size >= SAMPLE_MIN) {
-      note(
-        `the tests killed all ${formatCount(tried + lines.size, 'mutant')} tried in ${hotFiles.join(', ')}`,
-      );
-    }
+    await tryMutants(runner, { checks: runtimeChecks, texts, sample, extraMutants, hotFiles, why });
   } finally {
     await runner.close();
+  }
+}
+
+/** Runs both phases, and reports their results. */
+async function tryMutants(runner: MutantRunner, plan: Plan): Promise<void> {
+  const { checks, texts, sample, extraMutants, hotFiles, why } = plan;
+  const outcomes = new Map<Mutant, MutantOutcome>();
+  await runner.tryAll(sample, (mutant, outcome) => {
+    outcomes.set(mutant, outcome);
+    probe.progress(outcomes.size, sample.length);
+  });
+  const fates = sample.flatMap((mutant) => outcomes.get(mutant)?.fate ?? []);
+  reportMutationScore(fates, checks, runner.wholeMs);
+
+  const reported: Mutant[] = [];
+  // Reports an undetected mutant, at most once per line and within the limits on findings.
+  const reportIfUndetected = (mutant: Mutant, outcome: MutantOutcome): void => {
+    if (outcome.fate === 'killed' || outcome.fate === 'undecided') return;
+    if (mutant.rank > 1 && outcome.fate !== 'unreached') return;
+
+    const inFile = reported.filter(({ path }) => path === mutant.path);
+    const isAtLimit = reported.length >= FINDINGS_MAX || inFile.length >= FINDINGS_PER_FILE;
+    if (isAtLimit || inFile.some(({ line }) => line === mutant.line)) return;
+
+    const text = texts.get(mutant.path)!;
+    const isReported = reportUndetected(mutant, outcome, text, why.get(mutant.path) ?? '', checks);
+    if (isReported) reported.push(mutant);
+  };
+
+  const sampledLines = new Set<string>();
+  for (const mutant of sample) {
+    const outcome = outcomes.get(mutant);
+    if (outcome === undefined || !hotFiles.includes(mutant.path)) continue;
+    sampledLines.add(`${mutant.path}:${mutant.line}`);
+    reportIfUndetected(mutant, outcome);
+  }
+  const fromSample = reported.length;
+
+  // Second phase: try the extra mutants, except on lines that the sample has covered. Those of
+  // rank 2 are included only if no test executes them.
+  const rest = extraMutants.filter(
+    (mutant) =>
+      !sampledLines.has(`${mutant.path}:${mutant.line}`) &&
+      (mutant.rank === 1 || runner.isUnreached(mutant)),
+  );
+  let tried = 0;
+  await runner.tryAll(
+    rest,
+    (mutant, outcome) => {
+      tried += 1;
+      probe.progress(tried, rest.length);
+      reportIfUndetected(mutant, outcome);
+    },
+    () => reported.length >= FINDINGS_MAX,
+  );
+
+  const survived = fates.filter((fate) => fate === 'survived' || fate === 'unreached').length;
+  const listing = listingNote(survived, fromSample, reported.length - fromSample);
+  if (listing !== null) probe.note(listing);
+  if (reported.length < FINDINGS_MAX && tried > 0 && tried < rest.length) {
+    probe.note(
+      `mutants outside the sample: ${tried} of ${rest.length} tried before the time limit, in ${hotFiles.join(', ')}`,
+    );
+  }
+  const triedInHotFiles = tried + sampledLines.size;
+  if (reported.length === 0 && triedInHotFiles >= SAMPLE_MIN) {
+    probe.note(
+      `the tests killed all ${formatCount(triedInHotFiles, 'mutant')} tried in ${hotFiles.join(', ')}`,
+    );
   }
 }
 
@@ -242,6 +235,7 @@ function reportMutationScore(
     );
     return;
   }
+
   const percent = Math.round((100 * killed) / length);
   const [low, high] = wilsonInterval(killed, length).map((share) => Math.round(100 * share));
   probe.measure({
@@ -258,7 +252,7 @@ function reportMutationScore(
  */
 function reportUndetected(
   mutant: Mutant,
-  fate: MutantOutcome,
+  outcome: MutantOutcome,
   text: string,
   why: string,
   checks: readonly Check[],
@@ -274,36 +268,25 @@ function reportUndetected(
 
   const code = text.split('\n')[mutant.line - 1]!.trim().slice(0, 200);
   const at = `${mutant.path}:${mutant.line}`;
-  const unreached = fate.fate === 'unreached';
-  const title = unreached
-    ? `${at}: no test runs ${formatCode(mutant.within)}`
-    : `${at}: no test would fail if ${mutant.says}`;
-  const ran =
-    fate.fate === 'survived' && fate.ran !== null
-      ? `${fate.ran === 1 ? 'The test file that runs it passes' : `All ${fate.ran} test files that run it pass`} with the change.`
-      : 'The whole suite passes with the change.';
+  const { title, evidence, gap } = describeUndetected(mutant, outcome);
+  const show = `${change} && ${run}; ${restore}`;
+  let detail = `${code}\n${evidence}`;
+  if (why !== '') detail += ` ${why}`;
   probe.finding({
     kind: 'unwatched',
-    title,
-    detail: `${code}\n${unreached ? `So no test would fail if ${mutant.says}.` : ran}${why === '' ? '' : ` ${why}`}`,
+    title: `${at}: ${title}`,
+    detail,
     path: mutant.path,
     line: mutant.line,
-    show: `${change} && ${run}; ${restore}`,
+    show,
   });
 
-  const tests = checks.flatMap((one) => testFiles(one, probe.question.files) ?? []);
-  const roots = [...new Set(tests.map((path) => path.slice(0, path.lastIndexOf('/') + 1)))];
   probe.task(
     buildTask({
       id: `unwatched-${mutant.path.replaceAll(/[^\w.-]+/g, '-')}-${mutant.line}`.slice(0, 200),
       title: `write a test that fails when ${describeMutant(mutant)} at ${at}`.slice(0, 500),
-      text: `Line ${mutant.line} of ${mutant.path} is\n\n    ${code}\n\n${unreached ? `No test runs ${formatCode(mutant.within)}.` : `No test fails when ${describeMutant(mutant)}.`} Write a test that passes now and fails with that change; do not change ${mutant.path}. To try it:\n\n    ${change} && ${run}; ${restore}\n`,
-      claims:
-        roots.length === 0
-          ? ['test/**']
-          : roots
-              .slice(0, 64)
-              .map((root) => (root === '' ? '*.test.*' : `${literalClaim(root)}**`)),
+      text: `Line ${mutant.line} of ${mutant.path} is\n\n    ${code}\n\n${gap} Write a test that passes now and fails with that change; do not change ${mutant.path}. To try it:\n\n    ${show}\n`,
+      claims: testClaims(checks),
       // The task's check applies the mutant, and passes only if the tests then fail.
       checks: [`${change} && { ${run}; s=$?; ${restore}; test $s -ne 0; }`],
       estimate: 120_000,
@@ -312,8 +295,37 @@ function reportUndetected(
   return true;
 }
 
-function formatCode(code: string): string {
-  return `\`${truncate(code, 80)}\``;
+/** Words what the tests miss: `title` and `evidence` for the finding, and `gap` for the task. */
+function describeUndetected(
+  mutant: Mutant,
+  outcome: MutantOutcome,
+): { title: string; evidence: string; gap: string } {
+  if (outcome.fate === 'unreached') {
+    const code = `\`${truncate(mutant.within, 80)}\``;
+    return {
+      title: `no test runs ${code}`,
+      evidence: `So no test would fail if ${mutant.says}.`,
+      gap: `No test runs ${code}.`,
+    };
+  }
+
+  const ran = outcome.fate === 'survived' ? outcome.ran : null;
+  let passing = 'The whole suite passes';
+  if (ran === 1) passing = 'The test file that runs it passes';
+  else if (ran !== null) passing = `All ${ran} test files that run it pass`;
+  return {
+    title: `no test would fail if ${mutant.says}`,
+    evidence: `${passing} with the change.`,
+    gap: `No test fails when ${describeMutant(mutant)}.`,
+  };
+}
+
+/** Returns claims on the directories that hold the test files of `checks`. */
+function testClaims(checks: readonly Check[]): string[] {
+  const tests = checks.flatMap((check) => testFiles(check, probe.question.files) ?? []);
+  const roots = [...new Set(tests.map((path) => path.slice(0, path.lastIndexOf('/') + 1)))];
+  if (roots.length === 0) return ['test/**'];
+  return roots.slice(0, 64).map((root) => (root === '' ? '*.test.*' : `${literalClaim(root)}**`));
 }
 
 /** Describes a mutant in the present tense: `< were <=` becomes `< is <=`. */
@@ -324,9 +336,10 @@ function describeMutant(mutant: Mutant): string {
 /** Returns the test command as a user would type it, without coverage wrappers. */
 function displayCommand(check: Check): string {
   const line = narrow(check, null) ?? check.command;
-  return /^(?:\w+=\S*\s+)*(?:node|npm|pnpm|yarn|npx|sh|make|python3?|pytest)\b/.test(line)
-    ? line
-    : line.replace(/^((?:\w+=\S*\s+)*)/, '$1npx ');
+  const isOnPath = /^(?:\w+=\S*\s+)*(?:node|npm|pnpm|yarn|npx|sh|make|python3?|pytest)\b/.test(
+    line,
+  );
+  return isOnPath ? line : line.replace(/^((?:\w+=\S*\s+)*)/, '$1npx ');
 }
 
 /**
@@ -338,24 +351,21 @@ async function mostChangedFiles(
   sources: readonly string[],
 ): Promise<{ files: readonly string[]; why: ReadonlyMap<string, string> }> {
   const changes = new Map(Object.entries(question.changes));
-  const size = new Map<string, number>();
+  const files: { path: string; commits: number; size: number }[] = [];
   for (const path of sources) {
-    size.set(
-      path,
-      ((await read(path)) ?? '').length ||
-        (await stat(join(question.workspace, path)).catch(() => ({ size: 0 }))).size,
-    );
+    let size = ((await read(path)) ?? '').length;
+    size ||= (await stat(join(question.workspace, path)).catch(() => ({ size: 0 }))).size;
+    files.push({ path, commits: changes.get(path) ?? 0, size });
   }
-  const ordered = sources
-    .toSorted(
-      (a, b) => (changes.get(b) ?? 0) - (changes.get(a) ?? 0) || size.get(b)! - size.get(a)!,
-    )
+
+  const hot = files
+    .toSorted((a, b) => b.commits - a.commits || b.size - a.size)
     .slice(0, HOT_FILES_MAX);
-  const explain = (path: string): string => {
-    const count = changes.get(path) ?? 0;
-    return count < 2 ? '' : `${path} changed in ${count} commits of the last 90 days.`;
-  };
-  return { files: ordered, why: new Map(ordered.map((path) => [path, explain(path)])) };
+  const why = new Map<string, string>();
+  for (const { path, commits } of hot) {
+    why.set(path, commits < 2 ? '' : `${path} changed in ${commits} commits of the last 90 days.`);
+  }
+  return { files: hot.map(({ path }) => path), why };
 }
 
 /**
@@ -374,6 +384,7 @@ function extraCandidates(
     const at = `${mutant.path}:${mutant.line}`;
     if (!sampled.has(at) && mutant.rank < (lines.get(at)?.rank ?? 3)) lines.set(at, mutant);
   }
+
   return ([1, 2] as const).flatMap((rank) => {
     const queues = files.map((path) => {
       const own = [...lines.values()].filter(
@@ -383,7 +394,7 @@ function extraCandidates(
     });
     const taken: Mutant[] = [];
     for (let n = 0; n < TRIES_MAX; n += 1) {
-      for (const queue of queues) if (n < queue.length) taken.push(queue[n]!);
+      taken.push(...queues.flatMap((queue) => queue[n] ?? []));
     }
     return taken.slice(0, TRIES_MAX);
   });

@@ -39,6 +39,8 @@ interface Edit {
   readonly text: string;
 }
 
+const insertion = (at: number, text: string): Edit => ({ at, end: at, text });
+
 const DIRECTIVE =
   /^(?:\/\*+|\/\/)\s*(?:eslint-disable|(?:c8|v8|istanbul) ignore|node:coverage|@ts-|prettier-ignore|biome-ignore|oxlint-disable|oxfmt-ignore|#__|@__|webpack|global |exported )/;
 
@@ -53,21 +55,14 @@ export function withTypes(
 ): string {
   const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);
   const functions = listFunctions(ts, source);
-  const edits: Edit[] = [];
-  for (const proposal of proposals) {
-    if (proposal.kind === 'function') {
-      const node = functions[proposal.place];
-      if (node !== undefined) {
-        edits.push(
-          ...(isTypeScriptFile(path)
-            ? typeScriptEdits(ts, source, node, proposal)
-            : jsDocEdits(ts, source, node, proposal)),
-        );
-      }
-    } else {
-      edits.push(...statementEdits(ts, source, proposal));
-    }
-  }
+  const functionEdits = isTypeScriptFile(path) ? typeScriptEdits : jsDocEdits;
+  const edits = proposals.flatMap((proposal) => {
+    if (proposal.kind === 'statement') return statementEdits(ts, source, proposal);
+    const node = functions[proposal.place];
+    return node === undefined ? [] : functionEdits(ts, source, node, proposal);
+  });
+
+  // Apply the last edit first, so that the offsets of the others stay valid.
   edits.sort((a, b) => b.at - a.at || b.end - a.end);
   let out = text;
   for (const { at, end, text: added } of edits) out = out.slice(0, at) + added + out.slice(end);
@@ -108,27 +103,30 @@ function typeScriptEdits(
   for (const { index, type, optional, rest } of types.parameters) {
     const parameter = parameters[index];
     if (parameter === undefined || parameter.type !== undefined) continue;
+
+    const needsMark =
+      optional &&
+      !rest &&
+      parameter.initializer === undefined &&
+      parameter.questionToken === undefined;
+    const mark = needsMark ? '?' : '';
+    const annotation = rest ? `: ${parenthesize(type)}[]` : `${mark}: ${type}`;
     const lacksParentheses =
       ts.isArrowFunction(node) &&
       !source.text.slice(node.getStart(source), node.body.pos).includes('(');
-    const mark =
-      optional &&
-      parameter.initializer === undefined &&
-      parameter.questionToken === undefined &&
-      !rest
-        ? '?'
-        : '';
-    const written = `${mark}: ${rest ? (type.includes(' ') ? `(${type})[]` : `${type}[]`) : type}`;
-    edits.push({
-      at: parameter.name.end,
-      end: parameter.name.end,
-      text: lacksParentheses ? `${written})` : written,
-    });
     if (lacksParentheses) {
-      edits.push({ at: parameter.getStart(source), end: parameter.getStart(source), text: '(' });
+      edits.push(insertion(parameter.name.end, `${annotation})`));
+      edits.push(insertion(parameter.getStart(source), '('));
+    } else {
+      edits.push(insertion(parameter.name.end, annotation));
     }
   }
   return edits;
+}
+
+/** Wraps a compound type, such as a union, so that `[]` or `...` applies to all of it. */
+function parenthesize(type: string): string {
+  return type.includes(' ') ? `(${type})` : type;
 }
 
 /**
@@ -169,7 +167,11 @@ function findJsDocHost(
 }
 
 function startsLine(text: string, at: number): boolean {
-  return /^[ \t]*$/.test(text.slice(text.lastIndexOf('\n', at - 1) + 1, at));
+  return /^[ \t]*$/.test(text.slice(lineStart(text, at), at));
+}
+
+function lineStart(text: string, at: number): number {
+  return text.lastIndexOf('\n', at - 1) + 1;
 }
 
 /**
@@ -184,43 +186,37 @@ function jsDocEdits(
 ): Edit[] {
   const host = findJsDocHost(ts, source, node);
   if (host === null) return [];
+
   const parameters = valueParameters(ts, node);
   const documented = documentedByClass(ts, node);
   const tags = types.parameters.flatMap(({ index, type, optional, rest }) => {
     const name = parameters[index]?.name;
     if (name === undefined || !ts.isIdentifier(name) || documented.includes(name.text)) return [];
-    return [
-      {
-        name: name.text,
-        type: rest ? `...${type.includes(' ') ? `(${type})` : type}` : type,
-        optional: optional && !rest,
-      },
-    ];
+    const tagType = rest ? `...${parenthesize(type)}` : type;
+    const tagName = optional && !rest ? `[${name.text}]` : name.text;
+    return [{ name: name.text, type: tagType, line: `@param {${tagType}} ${tagName}` }];
   });
-  const blocks = ts.getJSDocCommentsAndTags(host).filter((block) => ts.isJSDoc(block));
-  const block = blocks.at(-1);
   if (tags.length === 0) return [];
-  const written = tags.map(
-    ({ name, type, optional }) => `@param {${type}} ${optional ? `[${name}]` : name}`,
-  );
-  if (block === undefined) return [newBlock(ts, source, host, written)];
+
+  const block = ts.getJSDocCommentsAndTags(host).findLast((comment) => ts.isJSDoc(comment));
+  if (block === undefined) {
+    const lines = tags.map(({ line }) => line);
+    return [newBlock(ts, source, host, lines)];
+  }
 
   const edits: Edit[] = [];
   const known = [...(block.tags ?? [])].filter(ts.isJSDocParameterTag);
   const missing: string[] = [];
-  tags.forEach((tag, i) => {
+  for (const tag of tags) {
     const existing = known.find(({ name }) => ts.isIdentifier(name) && name.text === tag.name);
     if (existing === undefined) {
-      missing.push(written[i]!);
+      missing.push(tag.line);
     } else if (existing.typeExpression === undefined) {
-      const at = existing.name.getStart(source);
-      edits.push({
-        at: existing.isBracketed ? source.text.lastIndexOf('[', at) : at,
-        end: existing.isBracketed ? source.text.lastIndexOf('[', at) : at,
-        text: `{${tag.type}} `,
-      });
+      const nameStart = existing.name.getStart(source);
+      const at = existing.isBracketed ? source.text.lastIndexOf('[', nameStart) : nameStart;
+      edits.push(insertion(at, `{${tag.type}} `));
     }
-  });
+  }
   if (missing.length > 0) edits.push(extendBlock(source, block, known.at(-1), missing));
   return edits;
 }
@@ -242,8 +238,7 @@ function documentedByClass(ts: TypeScript, node: FunctionNode): string[] {
 const lineEnd = (text: string): string => (text.includes('\r\n') ? '\r\n' : '\n');
 
 function indentAt(text: string, at: number): string {
-  const start = text.lastIndexOf('\n', at - 1) + 1;
-  return /^[ \t]*/.exec(text.slice(start, at))![0];
+  return text.slice(lineStart(text, at), at).replace(/[^ \t].*/s, '');
 }
 
 function newBlock(
@@ -261,15 +256,16 @@ function newBlock(
     }
     at = comment.pos;
   }
+
   const indent = indentAt(text, at);
   const eol = lineEnd(text);
   const isOneLine =
     lines.length === 1 &&
     (indent !== '' || !text.slice(host.getStart(source), host.end).includes('\n'));
-  const block = isOneLine
-    ? `/** ${lines[0]} */`
-    : ['/**', ...lines.map((line) => ` * ${line}`), ' */'].join(`${eol}${indent}`);
-  return { at, end: at, text: `${block}${eol}${indent}` };
+  const newLine = `${eol}${indent}`;
+  if (isOneLine) return insertion(at, `/** ${lines[0]} */${newLine}`);
+  const block = ['/**', ...lines.map((line) => ` * ${line}`), ' */'].join(newLine);
+  return insertion(at, `${block}${newLine}`);
 }
 
 /**
@@ -286,38 +282,35 @@ function extendBlock(
   const eol = lineEnd(text);
   const indent = indentAt(text, block.pos);
   const added = lines.map((line) => `${indent} * ${line}`).join(eol);
+
   const inner = text.slice(block.pos, block.end);
   if (!inner.includes('\n')) {
     const words = inner.slice(3, -2).trim();
-    const kept =
-      words === ''
-        ? []
-        : words.startsWith('@')
-          ? [`${indent} * ${words}`]
-          : [`${indent} * ${words}`, `${indent} *`];
+    const kept: string[] = [];
+    if (words !== '') kept.push(`${indent} * ${words}`);
+    const isDescription = words !== '' && !words.startsWith('@');
+    if (isDescription) kept.push(`${indent} *`);
     return {
       at: block.pos,
       end: block.end,
       text: ['/**', ...kept, added, `${indent} */`].join(eol),
     };
   }
+
   // Insert after the last existing `@param`, else before the first other tag, else at the end after
   // a blank line.
-  const first = block.tags?.[0];
-  const lineStart = (at: number): number => text.lastIndexOf('\n', at - 1) + 1;
   if (after !== undefined) {
     const next = block.tags?.find((tag) => tag.pos > after.pos);
-    const end = next === undefined ? lineStart(block.end - 1) : lineStart(next.pos);
-    let at = end;
+    let at = lineStart(text, next?.pos ?? block.end - 1);
     // Insert before any blank lines that follow the tag.
-    while (/^[ \t]*\*?[ \t]*\r?\n$/.test(text.slice(lineStart(at - 1), at))) at = lineStart(at - 1);
-    return { at, end: at, text: `${added}${eol}` };
+    while (/^[ \t]*\*?[ \t]*\r?\n$/.test(text.slice(lineStart(text, at - 1), at))) {
+      at = lineStart(text, at - 1);
+    }
+    return insertion(at, `${added}${eol}`);
   }
-  if (first !== undefined) {
-    return { at: lineStart(first.pos), end: lineStart(first.pos), text: `${added}${eol}` };
-  }
-  const end = lineStart(block.end - 1);
-  return { at: end, end, text: `${indent} *${eol}${added}${eol}` };
+  const first = block.tags?.[0];
+  if (first !== undefined) return insertion(lineStart(text, first.pos), `${added}${eol}`);
+  return insertion(lineStart(text, block.end - 1), `${indent} *${eol}${added}${eol}`);
 }
 
 /** Puts a one-line `@type` block above a statement that starts its line and has no JSDoc yet. */
@@ -328,20 +321,17 @@ function statementEdits(
 ): Edit[] {
   const { text } = source;
   if (!startsLine(text, start)) return [];
+
   let found: classic.Node | undefined;
   const visit = (node: classic.Node): void => {
-    if (
-      node.getStart(source, false) === start &&
-      (ts.isStatement(node) || ts.isPropertyDeclaration(node))
-    ) {
-      found ??= node;
-    }
+    const canHaveType = ts.isStatement(node) || ts.isPropertyDeclaration(node);
+    if (node.getStart(source, false) === start && canHaveType) found ??= node;
     if (node.pos <= start && node.end > start) ts.forEachChild(node, visit);
   };
   visit(source);
   if (found === undefined || ts.getJSDocCommentsAndTags(found).length > 0) return [];
-  return [newBlock(ts, source, found, [`@type {${type}}`])].map((edit) => ({
-    ...edit,
-    text: edit.text.replace(/^\/\*\*\s+(?:\*\s+)?(@type \{.*\})\s*\*\//s, '/** $1 */'),
-  }));
+
+  const edit = newBlock(ts, source, found, [`@type {${type}}`]);
+  const oneLine = edit.text.replace(/^\/\*\*\s+(?:\*\s+)?(@type \{.*\})\s*\*\//s, '/** $1 */');
+  return [{ ...edit, text: oneLine }];
 }

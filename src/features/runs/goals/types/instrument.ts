@@ -32,6 +32,13 @@ export interface InstrumentOptions {
   readonly module: boolean;
 }
 
+interface Insertion {
+  readonly at: number;
+  /** Negative for text that closes a wrapper, positive for text that opens one, and 0 otherwise. */
+  readonly order: number;
+  readonly text: string;
+}
+
 /**
  * Wraps each function body in `try`/`catch`/`finally`, with calls to the recorder: `enter` at the
  * start, `gave` around each returned value, `threw` on an exception and `leave` at the end. Each
@@ -48,24 +55,13 @@ export function instrument(
 ): Instrumented | null {
   const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);
   if (text.includes('__skeinRecorder') || syntaxErrors(source) > 0) return null;
-  const edits: { at: number; order: number; text: string }[] = [];
-  // `order` is negative for text that closes a wrapper, positive for text that opens one, and 0
-  // otherwise.
+
+  const edits: Insertion[] = [];
   const insert = (at: number, order: number, added: string): void =>
     void edits.push({ at, order, text: added });
 
-  const load = options.module
-    ? `import ${JSON.stringify(`file://${options.runtime}`)};`
-    : `require(${JSON.stringify(options.runtime)});`;
-  insert(
-    afterDirectives(
-      ts,
-      source.statements,
-      source.text.startsWith('#!') ? text.indexOf('\n') + 1 : 0,
-    ),
-    0,
-    `;${load}`,
-  );
+  const afterShebang = text.startsWith('#!') ? text.indexOf('\n') + 1 : 0;
+  insert(afterDirectives(ts, source.statements, afterShebang), 0, `;${loadRuntime(options)}`);
 
   const functions = listFunctions(ts, source);
   functions.forEach((node, index) => {
@@ -75,15 +71,7 @@ export function instrument(
     const body = node.body!;
     const name = `__s${number}`;
     const hasOwnArguments = !ts.isArrowFunction(node);
-    const values = hasOwnArguments
-      ? 'arguments'
-      : `[${valueParameters(ts, node)
-          .map(({ name: parameter, dotDotDotToken }) =>
-            ts.isIdentifier(parameter)
-              ? `${dotDotDotToken === undefined ? '' : '...'}${parameter.text}`
-              : '__skeinRecorder.unseen',
-          )
-          .join(',')}]`;
+    const values = hasOwnArguments ? 'arguments' : parameterValues(ts, node);
 
     // Do not report `this` in a constructor. It is unavailable before `super()`, and not needed
     // anyway.
@@ -101,9 +89,9 @@ export function instrument(
         insert(open, 1, ` ;${enter}`);
         insert(body.end - 1, -1, leave);
       }
-      for (const statement of returnStatements(ts, body)) {
-        insert(statement.expression!.getStart(source), 2, `__skeinRecorder.gave(${name},(`);
-        insert(statement.expression!.end, -2, '))');
+      for (const expression of returnedExpressions(ts, body)) {
+        insert(expression.getStart(source), 2, `__skeinRecorder.gave(${name},(`);
+        insert(expression.end, -2, '))');
       }
     } else {
       insert(body.getStart(source), 1, `{${enter}return __skeinRecorder.gave(${name},(`);
@@ -116,6 +104,24 @@ export function instrument(
     insert(open + 1, 0, `static{__skeinRecorder.owns(this,${options.firstClass + index})}`);
   });
 
+  return { text: applyInsertions(text, edits), functions: functions.length };
+}
+
+function loadRuntime({ module, runtime }: InstrumentOptions): string {
+  if (module) return `import ${JSON.stringify(`file://${runtime}`)};`;
+  return `require(${JSON.stringify(runtime)});`;
+}
+
+/** Returns the source of an array with the values of a function's parameters. */
+function parameterValues(ts: TypeScript, node: FunctionNode): string {
+  const values = valueParameters(ts, node).map(({ name, dotDotDotToken }) => {
+    if (!ts.isIdentifier(name)) return '__skeinRecorder.unseen';
+    return dotDotDotToken === undefined ? name.text : `...${name.text}`;
+  });
+  return `[${values.join(',')}]`;
+}
+
+function applyInsertions(text: string, edits: readonly Insertion[]): string {
   // At the same offset, closing text goes before opening text, and inner closings before outer
   // ones.
   const sequence = edits.map((edit, index) => ({ ...edit, index }));
@@ -132,7 +138,7 @@ export function instrument(
     out += text.slice(last, at) + added;
     last = at;
   }
-  return { text: out + text.slice(last), functions: functions.length };
+  return out + text.slice(last);
 }
 
 function syntaxErrors(source: classic.SourceFile): number {
@@ -154,11 +160,11 @@ function afterDirectives(
   return at;
 }
 
-function returnStatements(ts: TypeScript, body: classic.Block): classic.ReturnStatement[] {
-  const found: classic.ReturnStatement[] = [];
+function returnedExpressions(ts: TypeScript, body: classic.Block): classic.Expression[] {
+  const found: classic.Expression[] = [];
   const visit = (node: classic.Node): void => {
     if (isFunction(ts, node) || ts.isClassStaticBlockDeclaration(node)) return;
-    if (ts.isReturnStatement(node) && node.expression !== undefined) found.push(node);
+    if (ts.isReturnStatement(node) && node.expression !== undefined) found.push(node.expression);
     ts.forEachChild(node, visit);
   };
   ts.forEachChild(body, visit);
@@ -169,12 +175,8 @@ function returnStatements(ts: TypeScript, body: classic.Block): classic.ReturnSt
 function shadowsArguments(ts: TypeScript, node: FunctionNode): boolean {
   let hidden = false;
   const visit = (inner: classic.Node): void => {
-    if (
-      (ts.isParameter(inner) || ts.isVariableDeclaration(inner)) &&
-      inner.name.getText() === 'arguments'
-    ) {
-      hidden = true;
-    }
+    const isDeclaration = ts.isParameter(inner) || ts.isVariableDeclaration(inner);
+    if (isDeclaration && inner.name.getText() === 'arguments') hidden = true;
     if (!hidden) ts.forEachChild(inner, visit);
   };
   visit(node);

@@ -52,6 +52,7 @@ export function findPackages(workspace: string, files: readonly string[]): Packa
     .map((path) => (posix.dirname(path) === '.' ? '' : posix.dirname(path)));
   if (directories.length === 0 && existsSync(join(workspace, 'package.json'))) directories.push('');
   directories.sort((a, b) => b.length - a.length || (a < b ? -1 : 1));
+
   const owner = (path: string): string | undefined =>
     directories.find((directory) => directory === '' || path.startsWith(`${directory}/`));
   return directories.map((directory) => {
@@ -96,14 +97,15 @@ export function unitTestLines(
   checks: readonly CheckLine[],
 ): string[] {
   const scripts = readManifest(workspace, directory).scripts ?? {};
-  const checkCommands = checks
+  const commands = checks
     .filter((check) => check.kind.startsWith('test') && check.directory === directory)
     .map(({ command }) => command);
-  const own = SCRIPTS.find(
-    (name) => scripts[name] !== undefined && !/no test specified/.test(scripts[name]),
+  const testScript = SCRIPTS.map((name) => scripts[name]).find(
+    (script) => script !== undefined && !/no test specified/.test(script),
   );
-  const start = checkCommands.length > 0 ? checkCommands : own === undefined ? [] : [scripts[own]!];
-  const lines = start.flatMap((line) => expandScripts(line, scripts, 0));
+  if (commands.length === 0 && testScript !== undefined) commands.push(testScript);
+
+  const lines = commands.flatMap((line) => expandScripts(line, scripts, 0));
   return [...new Set(lines)];
 }
 
@@ -118,8 +120,10 @@ function expandScripts(
 ): string[] {
   return splitAtOperators(line, ['&&', ';']).flatMap((text) => {
     // The arguments of a called script are dropped, so that it can be expanded.
-    const call = /^\s*(?:npm|pnpm|yarn|bun) +(?:run +)?([\w:.-]+)/.exec(text);
-    const part = call !== null && Object.hasOwn(scripts, call[1]!) ? call[0].trim() : text.trim();
+    const [call = '', name] = /^\s*(?:npm|pnpm|yarn|bun) +(?:run +)?([\w:.-]+)/.exec(text) ?? [];
+    const callsScript = name !== undefined && Object.hasOwn(scripts, name);
+    const part = callsScript ? call.trim() : text.trim();
+
     return expandScript('.', { ...scripts, '.': part }, '').parts.flatMap(({ command, script }) => {
       if (/^(?:pre|post)|lint|typescript|types?$|format|coverage:|build/.test(script)) return [];
       if (command !== part && depth < EXPANSION_DEPTH) {
@@ -163,25 +167,22 @@ export function typedEntryPoints(
 ): Entry[] {
   const entries: Entry[] = [];
   const inPackage = (path: string): string => posix.join(directory, path);
+
   const add = (code: string | undefined, types: string | undefined): void => {
     const file = [code, `${code}.js`, `${code}/index.js`]
       .filter((path) => path !== undefined)
       .map(inPackage)
       .find(exists);
     if (file === undefined) return;
+
     const sibling = file.replace(/\.([cm]?)js$/, '.d.$1ts');
-    const declared =
-      types === undefined ? (exists(sibling) ? sibling : undefined) : inPackage(types);
-    if (
-      declared !== undefined &&
-      declared !== file &&
-      exists(declared) &&
-      !entries.some((entry) => entry.code === file && entry.types === declared)
-    ) {
-      entries.push({ code: file, types: declared });
-    }
+    const declared = types === undefined ? sibling : inPackage(types);
+    if (declared === file || !exists(declared)) return;
+    const isKnown = entries.some((entry) => entry.code === file && entry.types === declared);
+    if (!isKnown) entries.push({ code: file, types: declared });
   };
-  add(manifest.main ?? 'index.js', manifest.types ?? manifest.typings);
+
+  // Visits the `exports` field. A `types` condition applies to everything beside and below it.
   const walk = (value: unknown, types: string | undefined, depth: number): void => {
     if (depth > 6 || value === null || value === undefined) return;
     if (typeof value === 'string') {
@@ -195,6 +196,8 @@ export function typedEntryPoints(
       if (key !== 'types') walk(inner, own, depth + 1);
     }
   };
+
+  add(manifest.main ?? 'index.js', manifest.types ?? manifest.typings);
   walk(manifest.exports, undefined, 0);
   return entries;
 }

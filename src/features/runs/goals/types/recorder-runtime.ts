@@ -31,12 +31,16 @@ interface MutableShape {
   y?: number;
   x?: number;
   b?: [number, number];
-  s?: { n: number; v: unknown[] | null };
-  d?: { n: number; v: unknown[] | null };
+  s?: MutableLiterals;
+  d?: MutableLiterals;
   f?: { n: number; k: number };
   a?: { n: number; e: MutableShape; m: number };
   o?: MutableMembers;
   c?: Record<string, MutableMembers>;
+}
+interface MutableLiterals {
+  n: number;
+  v: unknown[] | null;
 }
 /**
  * A summary of `n` objects. `p` has the shape of each property, and `m` is nonzero if some
@@ -89,12 +93,12 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const NativeMap = Map;
   const NativeWeakMap = WeakMap;
   const { apply } = Reflect;
-  const mapEntries = getOwnPropertyDescriptor(Map.prototype, 'entries')!.value as Constructor;
-  const setValues = getOwnPropertyDescriptor(Set.prototype, 'values')!.value as Constructor;
-  const nextEntry = getOwnPropertyDescriptor(getPrototypeOf(new Map().entries()), 'next')!
-    .value as Constructor;
-  const nextValue = getOwnPropertyDescriptor(getPrototypeOf(new Set().values()), 'next')!
-    .value as Constructor;
+  const ownMethod = (owner: unknown, name: string): Function =>
+    getOwnPropertyDescriptor(owner, name)!.value as Function;
+  const mapEntries = ownMethod(Map.prototype, 'entries');
+  const setValues = ownMethod(Set.prototype, 'values');
+  const nextEntry = ownMethod(getPrototypeOf(new Map().entries()), 'next');
+  const nextValue = ownMethod(getPrototypeOf(new Set().values()), 'next');
 
   const DEPTH = 3; // levels of nesting to record; people do not write deeper types by hand
   const PROPERTIES_MAX = 24;
@@ -113,8 +117,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const FLUSH_NS_MIN = 2_000_000n;
   const FLUSH_COST = 10n;
 
-  // ---- classes by identity
-  // ------------------------------------------------------------------------------------------
+  // ---- classes by identity ----
+
   const known = new NativeMap<unknown, string>();
   const common =
     'Object Function Array Error TypeError RangeError SyntaxError ReferenceError EvalError URIError AggregateError Date RegExp Map Set WeakMap WeakSet Promise ArrayBuffer SharedArrayBuffer DataView Uint8Array Int8Array Uint16Array Int16Array Uint32Array Int32Array Float32Array Float64Array String Number Boolean Buffer URL URLSearchParams AbortController AbortSignal EventTarget';
@@ -150,21 +154,24 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     const cached =
       ownLabels.get(constructor) ?? known.get(constructor) ?? foreignLabels.get(constructor);
     if (cached !== undefined) return cached;
-    const written: unknown = getOwnPropertyDescriptor(constructor, 'name')?.value;
-    const name = typeof written === 'string' ? written.slice(0, 60) : '';
-    let found = `other#${name}`;
-    if (name !== '' && getOwnPropertyDescriptor(globalThis, name)?.value === constructor) {
-      found = `global#${name}`;
-    } else {
-      for (const id of keys(builtinClasses)) {
-        if (!builtinClasses[id]!.split(' ').includes(name)) continue;
-        if ((load(`node:${id}`) as Record<string, unknown>)[name] !== constructor) continue;
-        found = `node:${id}#${name}`;
-        break;
-      }
-    }
+    const found = foreignLabel(constructor);
     foreignLabels.set(constructor, found);
     return found;
+  }
+
+  function foreignLabel(constructor: Constructor): string {
+    const written: unknown = getOwnPropertyDescriptor(constructor, 'name')?.value;
+    const name = typeof written === 'string' ? written.slice(0, 60) : '';
+    if (name !== '' && getOwnPropertyDescriptor(globalThis, name)?.value === constructor) {
+      return `global#${name}`;
+    }
+
+    for (const id of keys(builtinClasses)) {
+      if (!builtinClasses[id]!.split(' ').includes(name)) continue;
+      const builtin = load(`node:${id}`) as Record<string, unknown>;
+      if (builtin[name] === constructor) return `node:${id}#${name}`;
+    }
+    return `other#${name}`;
   }
 
   /**
@@ -190,8 +197,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return labels;
   }
 
-  // ---- shapes
-  // -------------------------------------------------------------------------------------------------------
+  // ---- shapes ----
+
   // A placeholder that instrumented code passes for an argument that it cannot read.
   const unseen = (): void => undefined;
 
@@ -211,29 +218,32 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     if (typeof value === 'function') {
       return { n: 1, f: { n: 1, k: ownLabels.has(value) || isClass(value) ? 1 : 0 } };
     }
-    return describeObject(value, depth);
+    return isArray(value) ? describeArray(value, depth) : describeObject(value, depth);
+  }
+
+  function describeArray(value: readonly unknown[], depth: number): MutableShape {
+    const elements: MutableShape = { n: 0 };
+    const length = value.length < ELEMENTS_MAX ? value.length : ELEMENTS_MAX;
+    if (depth < DEPTH) {
+      for (let i = 0; i < length; i++) merge(elements, describeProperty(value, i, depth + 1));
+    } else if (length > 0) {
+      merge(elements, { n: 1, x: 1 });
+    }
+    return { n: 1, a: { n: 1, e: elements, m: value.length > ELEMENTS_MAX ? 1 : 0 } };
   }
 
   function describeObject(value: object, depth: number): MutableShape {
-    if (isArray(value)) {
-      const elements: MutableShape = { n: 0 };
-      const length = value.length < ELEMENTS_MAX ? value.length : ELEMENTS_MAX;
-      if (depth < DEPTH) {
-        for (let i = 0; i < length; i++) merge(elements, describeProperty(value, i, depth + 1));
-      } else if (length > 0) {
-        merge(elements, { n: 1, x: 1 });
-      }
-      return { n: 1, a: { n: 1, e: elements, m: value.length > ELEMENTS_MAX ? 1 : 0 } };
-    }
     const chain = classChain(value);
     if (chain === null) return { n: 1, x: 1 };
+
     const members: MutableMembers = { n: 1, p: {}, m: 0 };
     if (chain.length > 0) {
-      if (depth < DEPTH && (chain[0] === 'global#Map' || chain[0] === 'global#Set')) {
-        describeEntries(value, chain[0] === 'global#Map', members, depth);
-      }
+      const isMap = chain[0] === 'global#Map';
+      const isCollection = isMap || chain[0] === 'global#Set';
+      if (isCollection && depth < DEPTH) describeEntries(value, isMap, members, depth);
       return { n: 1, c: { [chain.join(' < ')]: members } };
     }
+
     const names = keys(value);
     if (depth >= DEPTH || names.length > PROPERTIES_MAX || hasOwn(value, '__proto__')) {
       members.m = 1;
@@ -246,20 +256,18 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   // Records the entries of a Map or Set as the pseudo-properties `key` and `value`.
   function describeEntries(
     value: object,
-    map: boolean,
+    isMap: boolean,
     members: MutableMembers,
     depth: number,
   ): void {
-    const iterator: unknown = apply(map ? mapEntries : setValues, value, []);
+    const iterator: unknown = apply(isMap ? mapEntries : setValues, value, []);
+    const next = isMap ? nextEntry : nextValue;
     const key: MutableShape = { n: 0 };
     const entryValues: MutableShape = { n: 0 };
     for (let count = 0; count < ELEMENTS_MAX; count++) {
-      const item = apply(map ? nextEntry : nextValue, iterator, []) as {
-        done: boolean;
-        value: unknown;
-      };
+      const item = apply(next, iterator, []) as { done: boolean; value: unknown };
       if (item.done) break;
-      if (map) {
+      if (isMap) {
         const entry = item.value as [unknown, unknown];
         merge(key, describe(entry[0], depth + 1));
         merge(entryValues, describe(entry[1], depth + 1));
@@ -313,9 +321,9 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   }
 
   function mergeLiterals(
-    into: { n: number; v: unknown[] | null } | undefined,
-    from: { n: number; v: unknown[] | null },
-  ): { n: number; v: unknown[] | null } {
+    into: MutableLiterals | undefined,
+    from: MutableLiterals,
+  ): MutableLiterals {
     if (into === undefined) return { n: from.n, v: from.v === null ? null : [...from.v] };
     into.n += from.n;
     if (into.v === null || from.v === null) {
@@ -332,16 +340,16 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     all.n += from.n;
     all.m += from.m;
     for (const key of keys(from.p)) {
-      const had = all.p[key];
-      if (had !== undefined) merge(had, from.p[key]!);
-      else if (keys(all.p).length < PROPERTIES_MAX) merge((all.p[key] = { n: 0 }), from.p[key]!);
-      else all.m += 1;
+      if (all.p[key] === undefined && keys(all.p).length < PROPERTIES_MAX) all.p[key] = { n: 0 };
+      const property = all.p[key];
+      if (property === undefined) all.m += 1;
+      else merge(property, from.p[key]!);
     }
     return all;
   }
 
-  // ---- calls
-  // --------------------------------------------------------------------------------------------------------
+  // ---- calls ----
+
   const slots = new NativeMap<number, MutableSlot>();
   const pending: { call: Call; promise: object }[] = [];
   const nativeSetTimeout = setTimeout;
@@ -354,7 +362,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   function ensureSlot(id: number): MutableSlot {
     let slot = slots.get(id);
     if (slot === undefined) {
-      slots.set(id, (slot = { calls: 0, threw: 0, given: [], self: { n: 0 }, result: { n: 0 } }));
+      slot = { calls: 0, threw: 0, given: [], self: { n: 0 }, result: { n: 0 } };
+      slots.set(id, slot);
     }
     return slot;
   }
@@ -368,11 +377,12 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     if (seen === undefined) return null;
     if (typeof value === 'string') return seen.s?.v === null ? 's' : null;
     if (typeof value === 'number') return seen.d?.v === null ? 'd' : null;
-    if (typeof value === 'boolean') return seen.b === undefined ? null : value ? 'T' : 'F';
+    if (typeof value === 'boolean' && seen.b !== undefined) return value ? 'T' : 'F';
     if (value === undefined) return seen.u === undefined ? null : 'u';
     return value === null && seen.l !== undefined ? 'l' : null;
   }
 
+  /** Counts a value of a `kind` that `repeatedKind` has found in `seen`. */
   function countRepeat(seen: MutableShape, kind: string): void {
     seen.n += 1;
     if (kind === 's') seen.s!.n += 1;
@@ -389,6 +399,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       slot.threw += 1;
       return;
     }
+
     slot.calls += 1;
     for (let i = 0; i < given.length; i++) {
       const shape = given[i]!;
@@ -479,16 +490,17 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
         if (target !== undefined && !ownLabels.has(target) && !isClass(target)) {
           ownLabels.set(target, `own#f${id}`);
         }
+
         const slot = ensureSlot(id);
-        const full = slot.calls < CALLS_IN_FULL || (slot.calls & 31) === 0;
+        const full = slot.calls < CALLS_IN_FULL || slot.calls % 32 === 0;
         const given: (MutableShape | string)[] = [];
         for (let i = 0; i < values.length && i < ARGUMENTS_MAX; i++) {
-          given.push(
-            (full ? null : repeatedKind(values[i], slot.given[i])) ??
-              describe(values[i], full ? 0 : DEPTH),
-          );
+          const kind = full ? null : repeatedKind(values[i], slot.given[i]);
+          given.push(kind ?? describe(values[i], full ? 0 : DEPTH));
         }
-        if ((++entered & 255) === 0 && pending.length > 0) checkPending(false);
+
+        entered += 1;
+        if (entered % 256 === 0 && pending.length > 0) checkPending(false);
         return {
           id,
           given,
@@ -537,10 +549,12 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     for (const [id, slot] of slots) out[id] = slot;
     writeFileSync(`${file}.part`, stringify(out));
     renameSync(`${file}.part`, file);
+
     lastFlushNs = now();
     const due = (lastFlushNs - start) * FLUSH_COST;
     flushIntervalNs = due > FLUSH_NS_MIN ? due : FLUSH_NS_MIN;
   }
+
   process.on('exit', () => {
     guarded(() => {
       checkPending(true);

@@ -73,8 +73,13 @@ export interface Judgement {
 /** Whether a class label in the recording refers to the class of `type`. */
 export type SameClass = (label: string, type: classic.Type) => boolean;
 
+type CountedMembers = NonNullable<Shape['o']>;
+
 const YES: Judgement = { answer: 'yes', because: '' };
 const DEPTH = 6;
+
+const no = (because: string): Judgement => ({ answer: 'no', because });
+const unknown = (because: string): Judgement => ({ answer: 'unknown', because });
 
 /** Returns the worse of two judgements, in the order `no`, `unknown`, `yes`. */
 const worse = (a: Judgement, b: Judgement): Judgement =>
@@ -85,13 +90,9 @@ const worse = (a: Judgement, b: Judgement): Judgement =>
  * `strictNullChecks` every type admits null and undefined, so they are dropped too.
  */
 export function primitivePart({ n, u, l, b, s, d, i, y }: Shape, strictNullChecks: boolean): Shape {
-  const kinds = { ...(strictNullChecks && { u, l }), b, s, d, i, y };
-  return {
-    n,
-    ...(Object.fromEntries(
-      Object.entries(kinds).filter(([, seen]) => seen !== undefined),
-    ) as typeof kinds),
-  } as Shape;
+  const kinds = strictNullChecks ? { u, l, b, s, d, i, y } : { b, s, d, i, y };
+  const seenKinds = Object.entries(kinds).filter(([, seen]) => seen !== undefined);
+  return { n, ...Object.fromEntries(seenKinds) };
 }
 
 const better = (a: Judgement, b: Judgement): Judgement =>
@@ -114,34 +115,35 @@ export function accepts(
 ): Judgement {
   const { TypeFlags } = ts;
   if ((type.flags & (TypeFlags.Any | TypeFlags.Unknown)) !== 0) return YES;
-  if (depth > DEPTH) {
-    return { answer: 'unknown', because: 'a value that is nested too deeply to check' };
-  }
+  if (depth > DEPTH) return unknown('a value that is nested too deeply to check');
 
   const members = type.isUnion() ? type.types : [type];
-  const hasFlags = (flags: number): boolean =>
-    members.some((member) => (member.flags & flags) !== 0);
-  const no = (because: string): Judgement => ({ answer: 'no', because });
-  const unknown = (because: string): Judgement => ({ answer: 'unknown', because });
-  const constraint = members.find(
-    (member) => (member.flags & (TypeFlags.TypeParameter | TypeFlags.Conditional)) !== 0,
-  );
-  if (constraint !== undefined) return unknown('a type parameter');
+  const generic = TypeFlags.TypeParameter | TypeFlags.Conditional;
+  if (members.some(({ flags }) => (flags & generic) !== 0)) return unknown('a type parameter');
+
+  const context: Context = {
+    ts,
+    checker,
+    isSameClass,
+    acceptsNested(nestedType, seen, name) {
+      const judgement = accepts(ts, checker, nestedType, seen, isSameClass, depth + 1);
+      if (judgement.answer === 'yes') return YES;
+      return { ...judgement, because: `${name} ${judgement.because}` };
+    },
+  };
 
   const acceptsAnyObject = (member: classic.Type): boolean =>
     (member.flags & TypeFlags.NonPrimitive) !== 0 ||
     member.symbol?.name === 'Object' ||
     checker.typeToString(member) === '{}';
 
-  let overall = YES;
-  const combine = (judgement: Judgement): void => void (overall = worse(judgement, overall));
   const bestOfMembers = (
-    judgeMember: (member: classic.Type) => Judgement,
     otherwise: string,
+    judge: (member: classic.Type) => Judgement,
   ): Judgement => {
     let best: Judgement | null = null;
     for (const member of members) {
-      const judgement = judgeMember(member);
+      const judgement = acceptsAnyObject(member) ? YES : judge(member);
       // Among equal answers, prefer a specific reason to the generic `otherwise`.
       if (best === null || (best.answer === judgement.answer && best.because === otherwise)) {
         best = judgement;
@@ -152,27 +154,64 @@ export function accepts(
     return best ?? no(otherwise);
   };
 
-  const acceptsNested = (of: classic.Type, seen: Shape, name: string): Judgement => {
-    const judgement = accepts(ts, checker, of, seen, isSameClass, depth + 1);
-    return judgement.answer === 'yes'
-      ? YES
-      : { ...judgement, because: `${name} ${judgement.because}` };
-  };
-
-  if (shape.u !== undefined && !hasFlags(TypeFlags.Undefined | TypeFlags.Void)) {
-    combine(no('undefined'));
+  const { f: functions, a: arrays, o: objects, c: instances } = shape;
+  const judgements = judgePrimitives(context, members, shape);
+  if (functions !== undefined) judgements.push(bestOfMembers('a function', judgeFunctions));
+  if (arrays !== undefined) {
+    judgements.push(bestOfMembers('an array', (member) => judgeArrays(context, member, arrays.e)));
   }
-  if (shape.l !== undefined && !hasFlags(TypeFlags.Null)) combine(no('null'));
-  if (shape.i !== undefined && !hasFlags(TypeFlags.BigInt)) combine(no('a bigint'));
-  if (shape.y !== undefined && !hasFlags(TypeFlags.ESSymbol)) combine(no('a symbol'));
+  if (objects !== undefined) {
+    judgements.push(bestOfMembers('an object', (member) => judgeObjects(context, member, objects)));
+  }
+  for (const [chain, seen] of Object.entries(instances ?? {})) {
+    const labels = chain.split(' < ');
+    const className = labels[0]!.replace(/^.*#/, '') || 'a class without a name';
+    const name = `an instance of ${className}`;
+    judgements.push(
+      bestOfMembers(name, (member) => judgeInstances(context, member, { name, labels, seen })),
+    );
+  }
+  if (shape.x !== undefined) judgements.push(unknown('a value that could not be inspected'));
+
+  return judgements.reduce((overall, judgement) => worse(judgement, overall), YES);
+}
+
+/** What the functions that judge one kind of value need. */
+interface Context {
+  readonly ts: TypeScript;
+  readonly checker: classic.TypeChecker;
+  readonly isSameClass: SameClass;
+  /** Judges a property or element, whose `name` is put before the reason. */
+  readonly acceptsNested: (type: classic.Type, seen: Shape, name: string) => Judgement;
+}
+
+/** Returns a judgement for each kind of primitive in `shape` that `members` may not admit. */
+function judgePrimitives(
+  { ts, checker }: Context,
+  members: readonly classic.Type[],
+  shape: Shape,
+): Judgement[] {
+  const { TypeFlags } = ts;
+  const hasFlags = (flags: number): boolean =>
+    members.some((member) => (member.flags & flags) !== 0);
+
+  const misfits: Judgement[] = [];
+  if (shape.u !== undefined && !hasFlags(TypeFlags.Undefined | TypeFlags.Void)) {
+    misfits.push(no('undefined'));
+  }
+  if (shape.l !== undefined && !hasFlags(TypeFlags.Null)) misfits.push(no('null'));
+  if (shape.i !== undefined && !hasFlags(TypeFlags.BigInt)) misfits.push(no('a bigint'));
+  if (shape.y !== undefined && !hasFlags(TypeFlags.ESSymbol)) misfits.push(no('a symbol'));
+
   if (shape.b !== undefined && !hasFlags(TypeFlags.Boolean)) {
-    const literal = (value: 'true' | 'false'): boolean =>
+    const hasLiteral = (value: 'true' | 'false'): boolean =>
       members.some(
         (member) =>
           (member.flags & TypeFlags.BooleanLiteral) !== 0 && checker.typeToString(member) === value,
       );
-    if (shape.b[0] > 0 && !literal('true')) combine(no('true'));
-    if (shape.b[1] > 0 && !literal('false')) combine(no('false'));
+    const [trues, falses] = shape.b;
+    if (trues > 0 && !hasLiteral('true')) misfits.push(no('true'));
+    if (falses > 0 && !hasLiteral('false')) misfits.push(no('false'));
   }
 
   if (shape.s !== undefined && !hasFlags(TypeFlags.String)) {
@@ -182,122 +221,99 @@ export function accepts(
     const outside =
       shape.s.v === null ? 'a string' : shape.s.v.find((value) => !literals.has(value));
     if (outside !== undefined) {
-      combine(
-        hasFlags(TypeFlags.StringMapping | TypeFlags.TemplateLiteral)
-          ? unknown('a string')
-          : no(quoted(outside)),
-      );
+      const hasPattern = hasFlags(TypeFlags.StringMapping | TypeFlags.TemplateLiteral);
+      misfits.push(hasPattern ? unknown('a string') : no(quoted(outside)));
     }
   }
+
   if (shape.d !== undefined && !hasFlags(TypeFlags.Number)) {
     const literals = new Set(
       members.flatMap((member) => (member.isNumberLiteral() ? [member.value] : [])),
     );
     if (shape.d.v === null || shape.d.v.some((value) => value === null || !literals.has(value))) {
-      combine(no('a number'));
+      misfits.push(no('a number'));
+    }
+  }
+  return misfits;
+}
+
+function judgeFunctions(type: classic.Type): Judgement {
+  if (type.symbol?.name === 'Function') return YES;
+  const isCallable = type.getCallSignatures().length + type.getConstructSignatures().length > 0;
+  return isCallable ? unknown('a function, whose signature was not seen') : no('a function');
+}
+
+function judgeArrays(
+  { ts, checker, acceptsNested }: Context,
+  type: classic.Type,
+  elements: Shape,
+): Judgement {
+  if (!checker.isArrayLikeType(type)) {
+    return isStructural(ts, type) ? unknown('an array') : no('an array');
+  }
+  if (elements.n === 0) return YES;
+  if (checker.isTupleType(type)) return unknown('an array for a tuple');
+
+  const elementType = type.getNumberIndexType();
+  if (elementType === undefined) return unknown('an array');
+  return acceptsNested(elementType, elements, '[]');
+}
+
+function judgeObjects(
+  { ts, checker, acceptsNested }: Context,
+  type: classic.Type,
+  seen: CountedMembers,
+): Judgement {
+  if (!isObjectType(ts, type)) return no('an object');
+  if (checker.isArrayLikeType(type) || type.getCallSignatures().length > 0) return no('an object');
+
+  const isPartlyRecorded = (seen.m ?? 0) > 0;
+  let judgement = YES;
+  for (const property of type.getProperties()) {
+    const declared = checker.getTypeOfSymbol(property);
+    const values = seen.p[property.name];
+    const isRequired = (property.flags & ts.SymbolFlags.Optional) === 0;
+    const wasMissing = values === undefined || values.n < seen.n;
+    if (isRequired && wasMissing) {
+      const missing = isPartlyRecorded ? unknown('an object') : no(`.${property.name} missing`);
+      judgement = worse(missing, judgement);
+    }
+    if (values !== undefined) {
+      judgement = worse(acceptsNested(declared, values, `.${property.name}`), judgement);
     }
   }
 
-  if (shape.f !== undefined) {
-    combine(
-      bestOfMembers((member) => {
-        if (member.symbol?.name === 'Function' || acceptsAnyObject(member)) return YES;
-        return member.getCallSignatures().length + member.getConstructSignatures().length > 0
-          ? unknown('a function, whose signature was not seen')
-          : no('a function');
-      }, 'a function'),
-    );
+  const index = type.getStringIndexType();
+  if (index === undefined) return judgement;
+  for (const [name, values] of Object.entries(seen.p)) {
+    if (type.getProperty(name) === undefined) {
+      judgement = worse(acceptsNested(index, values, `.${name}`), judgement);
+    }
   }
+  return judgement;
+}
 
-  if (shape.a !== undefined) {
-    const { e: elements, m: more } = shape.a;
-    combine(
-      bestOfMembers((member) => {
-        if (acceptsAnyObject(member)) return YES;
-        if (!checker.isArrayLikeType(member)) {
-          return isStructural(ts, member) ? unknown('an array') : no('an array');
-        }
-        if (elements.n === 0) return YES;
-        if (checker.isTupleType(member)) return unknown('an array for a tuple');
-        const of = member.getNumberIndexType();
-        if (of === undefined) return unknown('an array');
-        const judgement = acceptsNested(of, elements, '[]');
-        return judgement.answer === 'yes' && more > 0 ? YES : judgement;
-      }, 'an array'),
-    );
+/** Judges the instances with one chain of class `labels`. `name` describes them in a reason. */
+function judgeInstances(
+  { ts, checker, isSameClass, acceptsNested }: Context,
+  type: classic.Type,
+  { name, labels, seen }: { name: string; labels: readonly string[]; seen: Members },
+): Judgement {
+  if (!isObjectType(ts, type)) return no(name);
+  const match = labels.find((label) => isSameClass(label, type));
+  if (match === undefined) return isStructural(ts, type) ? unknown(name) : no(name);
+
+  const [first, second] = checker.getTypeArguments(type as classic.TypeReference);
+  const { key: keys = { n: 0 }, value: values = { n: 0 } } = seen.p;
+  if (match === 'global#Map' && first !== undefined && second !== undefined) {
+    return worse(acceptsNested(first, keys, 'key'), acceptsNested(second, values, 'value'));
   }
+  if (match === 'global#Set' && first !== undefined) return acceptsNested(first, values, 'value');
+  return match === 'global#Promise' ? unknown('a promise, whose value was not seen') : YES;
+}
 
-  if (shape.o !== undefined) {
-    const seen = shape.o;
-    combine(
-      bestOfMembers((member) => {
-        if (acceptsAnyObject(member)) return YES;
-        if ((member.flags & (TypeFlags.Object | TypeFlags.Intersection)) === 0) {
-          return no('an object');
-        }
-        if (checker.isArrayLikeType(member) || member.getCallSignatures().length > 0) {
-          return no('an object');
-        }
-
-        let judgement = YES;
-        for (const property of member.getProperties()) {
-          const declared = checker.getTypeOfSymbol(property);
-          const values = seen.p[property.name];
-          const optional = (property.flags & ts.SymbolFlags.Optional) !== 0;
-          if (values === undefined || values.n < seen.n) {
-            if (!optional) {
-              judgement = worse(
-                (seen.m ?? 0) > 0 ? unknown(`an object`) : no(`.${property.name} missing`),
-                judgement,
-              );
-            }
-          }
-          if (values !== undefined) {
-            judgement = worse(acceptsNested(declared, values, `.${property.name}`), judgement);
-          }
-        }
-
-        const index = member.getStringIndexType();
-        if (index !== undefined) {
-          for (const [name, values] of Object.entries(seen.p)) {
-            if (member.getProperty(name) === undefined) {
-              judgement = worse(acceptsNested(index, values, `.${name}`), judgement);
-            }
-          }
-        }
-        return judgement;
-      }, 'an object'),
-    );
-  }
-
-  for (const [chain, seen] of Object.entries(shape.c ?? {})) {
-    const labels = chain.split(' < ');
-    const name = `an instance of ${labels[0]!.replace(/^.*#/, '') || 'a class without a name'}`;
-    combine(
-      bestOfMembers((member) => {
-        if (acceptsAnyObject(member)) return YES;
-        if ((member.flags & (TypeFlags.Object | TypeFlags.Intersection)) === 0) return no(name);
-        const at = labels.findIndex((label) => isSameClass(label, member));
-        if (at < 0) return isStructural(ts, member) ? unknown(name) : no(name);
-        const args = checker.getTypeArguments(member as classic.TypeReference);
-        if (labels[at] === 'global#Map' && args.length >= 2) {
-          return worse(
-            acceptsNested(args[0]!, seen.p['key'] ?? { n: 0 }, 'key'),
-            acceptsNested(args[1]!, seen.p['value'] ?? { n: 0 }, 'value'),
-          );
-        }
-        if (labels[at] === 'global#Set' && args.length >= 1) {
-          return acceptsNested(args[0]!, seen.p['value'] ?? { n: 0 }, 'value');
-        }
-        return labels[at] === 'global#Promise'
-          ? unknown('a promise, whose value was not seen')
-          : YES;
-      }, name),
-    );
-  }
-
-  if (shape.x !== undefined) combine(unknown('a value that could not be inspected'));
-  return overall;
+function isObjectType({ TypeFlags }: TypeScript, type: classic.Type): boolean {
+  return (type.flags & (TypeFlags.Object | TypeFlags.Intersection)) !== 0;
 }
 
 /** Whether a type is an interface or anonymous, so that a class may satisfy it structurally. */
@@ -313,8 +329,7 @@ function isStructural(ts: TypeScript, type: classic.Type): boolean {
 
 const quoted = (text: string): string => (text === 'a string' ? text : JSON.stringify(text));
 
-// ---- deriving a type from a shape
-// -------------------------------------------------------------------------------------
+// ---- deriving a type from a shape ----
 
 /**
  * Returns the name under which a recorded class can be referenced in the current scope, or null.
@@ -332,6 +347,7 @@ export function shapeToType(shape: Shape, resolveClassName: ClassName, depth = 0
   if (shape.x !== undefined || shape.f !== undefined || shape.o !== undefined || shape.n === 0) {
     return null;
   }
+
   const members: string[] = [];
   if (shape.s !== undefined) members.push('string');
   if (shape.d !== undefined) members.push('number');
@@ -339,24 +355,21 @@ export function shapeToType(shape: Shape, resolveClassName: ClassName, depth = 0
   if (shape.i !== undefined) members.push('bigint');
   if (shape.y !== undefined) members.push('symbol');
   if (shape.a !== undefined) {
-    const of = depth < 1 ? shapeToType(shape.a.e, resolveClassName, depth + 1) : null;
-    if (of === null) return null;
-    members.push(of.includes(' ') ? `(${of})[]` : `${of}[]`);
+    const element = depth < 1 ? shapeToType(shape.a.e, resolveClassName, depth + 1) : null;
+    if (element === null) return null;
+    members.push(element.includes(' ') ? `(${element})[]` : `${element}[]`);
   }
   if (shape.c !== undefined) {
     const names = commonClassName(shape.c, resolveClassName, depth);
     if (names === null) return null;
     members.push(names);
   }
+
   // A boolean mixed with another type suggests an option with two forms, whose type a person should
   // decide.
-  if (
-    members.length === 0 ||
-    members.length > MEMBERS_MAX ||
-    (members.length > 1 && shape.b !== undefined)
-  ) {
-    return null;
-  }
+  const hasMixedBoolean = members.length > 1 && shape.b !== undefined;
+  if (members.length === 0 || members.length > MEMBERS_MAX || hasMixedBoolean) return null;
+
   if (shape.l !== undefined) members.push('null');
   if (shape.u !== undefined) members.push('undefined');
   return members.join(' | ');
@@ -376,66 +389,54 @@ function commonClassName(
   const name = resolveClassName(common);
   if (name === null || (name !== 'Map' && name !== 'Set')) return name;
   if (depth > 0 || lists.length > 1) return null;
+
   const { p: seen } = Object.values(chains)[0]!;
   const value = shapeToType(seen['value'] ?? { n: 0 }, resolveClassName, depth + 1);
-  const key =
-    name === 'Map' ? shapeToType(seen['key'] ?? { n: 0 }, resolveClassName, depth + 1) : '';
-  if (value === null || key === null) return null;
-  return name === 'Map' ? `Map<${key}, ${value}>` : `Set<${value}>`;
+  if (name === 'Set') return value === null ? null : `Set<${value}>`;
+  const key = shapeToType(seen['key'] ?? { n: 0 }, resolveClassName, depth + 1);
+  return value === null || key === null ? null : `Map<${key}, ${value}>`;
 }
 
 /** Merges several shapes into one. */
 export function mergeShapes(shapes: readonly Shape[]): Shape {
-  const out: Record<string, unknown> & { n: number } = { n: 0 };
-  const sum = (a: unknown, b: number): number => ((a as number | undefined) ?? 0) + b;
+  const out: { -readonly [Kind in keyof Shape]: Shape[Kind] } = { n: 0 };
+  const sum = (a: number | undefined, b: number): number => (a ?? 0) + b;
   for (const shape of shapes) {
     out.n += shape.n;
     for (const kind of ['u', 'l', 'i', 'y', 'x'] as const) {
       if (shape[kind] !== undefined) out[kind] = sum(out[kind], shape[kind]);
     }
-    if (shape.b !== undefined) {
-      const [yes, no] = (out['b'] as [number, number] | undefined) ?? [0, 0];
-      out['b'] = [yes + shape.b[0], no + shape.b[1]];
+
+    const { b, s, d, f, a, o, c } = shape;
+    if (b !== undefined) out.b = [sum(out.b?.[0], b[0]), sum(out.b?.[1], b[1])];
+    if (s !== undefined) out.s = mergeLiterals(out.s, s);
+    if (d !== undefined) out.d = mergeLiterals(out.d, d);
+    if (f !== undefined) out.f = { n: sum(out.f?.n, f.n), k: sum(out.f?.k, f.k) };
+    if (a !== undefined) {
+      const elements = out.a === undefined ? a.e : mergeShapes([out.a.e, a.e]);
+      out.a = { n: sum(out.a?.n, a.n), e: elements, m: sum(out.a?.m, a.m) };
     }
-    for (const kind of ['s', 'd'] as const) {
-      const from = shape[kind];
-      if (from === undefined) continue;
-      const into = out[kind] as { n: number; v: unknown[] | null } | undefined;
-      const both =
-        into === undefined
-          ? from.v
-          : into.v === null || from.v === null
-            ? null
-            : [...new Set([...into.v, ...from.v])];
-      out[kind] = { n: sum(into?.n, from.n), v: both === null || both.length > 16 ? null : both };
-    }
-    if (shape.f !== undefined) {
-      const into = out['f'] as { n: number; k: number } | undefined;
-      out['f'] = { n: sum(into?.n, shape.f.n), k: sum(into?.k, shape.f.k) };
-    }
-    if (shape.a !== undefined) {
-      const into = out['a'] as NonNullable<Shape['a']> | undefined;
-      out['a'] = {
-        n: sum(into?.n, shape.a.n),
-        e: into === undefined ? shape.a.e : mergeShapes([into.e, shape.a.e]),
-        m: sum(into?.m, shape.a.m),
-      };
-    }
-    if (shape.o !== undefined) {
-      out['o'] = mergeMembers(out['o'] as NonNullable<Shape['o']> | undefined, shape.o);
-    }
-    for (const [chain, from] of Object.entries(shape.c ?? {})) {
-      const into = (out['c'] as Record<string, NonNullable<Shape['o']>> | undefined) ?? {};
-      out['c'] = { ...into, [chain]: mergeMembers(into[chain], from) };
+    if (o !== undefined) out.o = mergeMembers(out.o, o);
+    for (const [chain, members] of Object.entries(c ?? {})) {
+      out.c = { ...out.c, [chain]: mergeMembers(out.c?.[chain], members) };
     }
   }
   return out;
 }
 
-function mergeMembers(
-  a: (Members & { n: number }) | undefined,
-  b: Members & { n: number },
-): Members & { n: number } {
+interface Literals<Value> {
+  readonly n: number;
+  readonly v: readonly Value[] | null;
+}
+
+function mergeLiterals<Value>(a: Literals<Value> | undefined, b: Literals<Value>): Literals<Value> {
+  const n = (a?.n ?? 0) + b.n;
+  if (a?.v === null || b.v === null) return { n, v: null };
+  const values = a === undefined ? b.v : [...new Set([...a.v, ...b.v])];
+  return { n, v: values.length > 16 ? null : values };
+}
+
+function mergeMembers(a: CountedMembers | undefined, b: CountedMembers): CountedMembers {
   if (a === undefined) return b;
   const p: Record<string, Shape> = { ...a.p };
   for (const [name, shape] of Object.entries(b.p)) {
