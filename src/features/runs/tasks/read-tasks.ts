@@ -50,11 +50,9 @@ export async function readTasks(
   if (request.tasksFile !== null) {
     const isPiped = request.tasksFile === '-';
     const path = resolve(request.cwd, request.tasksFile);
-    const shown = isPiped
-      ? 'standard input'
-      : isAbsolute(request.tasksFile)
-        ? request.tasksFile
-        : relative(request.cwd, path) || '.';
+    let shown = request.tasksFile;
+    if (isPiped) shown = 'standard input';
+    else if (!isAbsolute(shown)) shown = relative(request.cwd, path) || '.';
 
     const { readAs, columns, statuses, hasStableIds, onOrigin } = request;
     const options = { readAs, columns, statuses, directory, hasStableIds, onOrigin };
@@ -68,11 +66,8 @@ export async function readTasks(
 
   if (request.messages.length > 0) {
     const { tasksFromMessages } = await import('./core/task-file.ts');
-    const parsed = tasksFromMessages(
-      request.messages,
-      list.map((task) => task.id),
-      directory,
-    );
+    const ids = list.map((task) => task.id);
+    const parsed = tasksFromMessages(request.messages, ids, directory);
     if (!parsed.ok) {
       const todo = [...new Set(parsed.problems.map((problem) => problem.todo))].join('; ');
       return refuse({
@@ -85,17 +80,9 @@ export async function readTasks(
     notes.push(...parsed.notes);
   }
 
-  for (const {
-    id,
-    title,
-    text,
-    needs,
-    files: claims,
-    capabilities,
-    attributes = {},
-    ...earlier
-  } of request.tasks ?? []) {
-    const { inherited, isFollowUp, hasReply, continues } = earlier;
+  for (const given of request.tasks ?? []) {
+    const { id, title, text, needs, files: claims, capabilities, attributes = {} } = given;
+    const { inherited, isFollowUp, hasReply, continues } = given;
     const { taskFromFields } = await import('./core/task-file.ts');
     const ids = list.map((task) => task.id);
     if (id !== undefined && ids.includes(id)) {
@@ -127,15 +114,15 @@ export async function readTasks(
         next: parsed.problems[0]!.todo,
       });
     }
-    list.push(
-      ...parsed.tasks.map((task) => ({
-        ...task,
-        ...(inherited && { inherited }),
-        ...(isFollowUp === true && { isFollowUp }),
-        ...(hasReply === true && { hasReply }),
-        ...(continues && { continues: { ...continues, task: task.id } }),
-      })),
-    );
+
+    for (const task of parsed.tasks) {
+      const spec = { ...task };
+      if (inherited) spec.inherited = inherited;
+      if (isFollowUp === true) spec.isFollowUp = isFollowUp;
+      if (hasReply === true) spec.hasReply = hasReply;
+      if (continues) spec.continues = { ...continues, task: task.id };
+      list.push(spec);
+    }
   }
 
   return { ok: true, value: { list, notes } };
@@ -150,7 +137,9 @@ function refuseFile(
   const details = problems.map((problem) => formatProblem(problem, shown));
   // A draft replaces no file, and `tasks.md` may be the refused file itself.
   const out = existsSync(join(cwd, 'tasks.md')) ? ' --out drafted-tasks.md' : '';
-  const draft = `skein plan --from ${isPiped ? '-' : shellWord(shown)}${out} --agent <agent>`;
+  const from = isPiped ? '-' : shellWord(shown);
+  const draft = `skein plan --from ${from}${out} --agent <agent>`;
+
   if (problems.some(({ isProse }) => isProse)) {
     const next = `have an agent draft the tasks: ${draft}`;
     return refuse({
@@ -161,10 +150,9 @@ function refuseFile(
     });
   }
 
-  const offer = /\.(?:md|markdown|txt|rst|adoc)$/i.test(shown)
-    ? `. To draft tasks from a specification: ${draft}`
-    : '';
-  const next = `correct ${shown}; nothing was started${offer}`;
+  let next = `correct ${shown}; nothing was started`;
+  const isDocument = /\.(?:md|markdown|txt|rst|adoc)$/i.test(shown);
+  if (isDocument) next += `. To draft tasks from a specification: ${draft}`;
   return refuse({ kind: 'missing', what: `${shown} cannot be used as a task file`, details, next });
 }
 
@@ -183,31 +171,30 @@ export async function parseSource(
     if (path !== null && (await stat(path)).isDirectory()) source = readFolder(path);
     else source = await readBounded(path ?? process.stdin);
   } catch (error) {
+    const failure = error as NodeJS.ErrnoException;
+    let what = `the task file ${shown} cannot be read: ${failure.message}`;
+    if (failure.code === 'ENOENT' && failure.path === path) what = `there is no task file ${path}`;
     return refuse({
       kind: 'missing',
-      what:
-        (error as NodeJS.ErrnoException).code === 'ENOENT' &&
-        (error as NodeJS.ErrnoException).path === path
-          ? `there is no task file ${path}`
-          : `the task file ${shown} cannot be read: ${(error as Error).message}`,
-
+      what,
       next: "correct the path, or give the task directly: skein run -m 'fix the parser' --agent <agent>",
     });
   }
+
   if (Buffer.isBuffer(source)) {
     return { ok: true, value: await parseTaskFile(source, shown, otherIds, options) };
   }
   if ('files' in source) {
-    return {
-      ok: true,
-      value: (await import('./core/task-file.ts')).parseFolder(source, otherIds, options),
-    };
+    const { parseFolder } = await import('./core/task-file.ts');
+    return { ok: true, value: parseFolder(source, otherIds, options) };
   }
   return { ok: true, value: { ok: false, problems: [source] } };
 }
 
 export function formatProblem({ file, line, what, todo }: TaskProblem, shown: string): string {
-  return `${file === undefined ? shown : join(shown, file)}${line > 0 ? `:${line}` : ''}: ${what}; ${todo}`;
+  const path = file === undefined ? shown : join(shown, file);
+  const place = line > 0 ? `${path}:${line}` : path;
+  return `${place}: ${what}; ${todo}`;
 }
 
 /** Reads up to `BYTES_MAX`, so that an endless pipe or device is rejected too. */
@@ -220,13 +207,16 @@ async function readBounded(
     todo: 'split it into several runs',
   };
   if (typeof source === 'string' && (await stat(source)).size > BYTES_MAX) return tooLarge;
+
   const chunks: Buffer[] = [];
   let size = 0;
   const stream: AsyncIterable<Buffer | string> =
     typeof source === 'string' ? createReadStream(source, { highWaterMark: 1 << 20 }) : source;
   for await (const chunk of stream) {
-    chunks.push(typeof chunk === 'string' ? Buffer.from(chunk) : chunk);
-    if ((size += chunks.at(-1)!.length) > BYTES_MAX) return tooLarge;
+    const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk;
+    chunks.push(bytes);
+    size += bytes.length;
+    if (size > BYTES_MAX) return tooLarge;
   }
   return Buffer.concat(chunks);
 }
@@ -249,6 +239,7 @@ export async function parseTaskFile(
       'split it into several runs',
     );
   }
+
   let text: string;
   try {
     text = decodeText(bytes, fileName);
@@ -260,6 +251,7 @@ export async function parseTaskFile(
       `${SAVE_AS_UTF8}. Export a spreadsheet as "CSV UTF-8"`,
     );
   }
+
   const [{ parseTasks }, { readCsv }] = await Promise.all([
     import('./core/task-file.ts'),
     import('./task-csv.ts'),

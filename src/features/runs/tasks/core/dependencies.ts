@@ -42,7 +42,7 @@ export function resolveNeeds(
   // Returns the tasks that a dependency on `draft` stands for: none if it is finished, and its
   // sub-tasks if it is a group.
   const expandToTasks = (draft: Draft): Draft[] => {
-    if (draft.state === 'done' || draft.state === 'cancelled') return [];
+    if (isFinished(draft)) return [];
     return isGroup(draft) ? requiredSubtasks(draft).flatMap(expandToTasks) : [draft];
   };
   // Returns a draft's sub-tasks, except the optional ones (`given: false`).
@@ -52,9 +52,7 @@ export function resolveNeeds(
   const needs = new Map<Draft, Draft[]>();
   let fulfilled = 0;
   for (const draft of open) {
-    fulfilled += (stated.get(draft) ?? []).filter(
-      (one) => one.state === 'done' || one.state === 'cancelled',
-    ).length;
+    fulfilled += (stated.get(draft) ?? []).filter(isFinished).length;
     if (isGroup(draft)) {
       diagnostics.note(draft.line, 'has sub-tasks, which run in its place');
       continue;
@@ -63,24 +61,21 @@ export function resolveNeeds(
     // A sub-task inherits the dependencies of its ancestors. Links between a parent and its own
     // sub-tasks are redundant and are ignored.
     const line = lineage(draft);
-    const targets = line.flatMap((ancestor) =>
-      (stated.get(ancestor) ?? []).filter(
-        (one) => one === ancestor || !(line.includes(one) || lineage(one).includes(ancestor)),
-      ),
-    );
+    const targets = line.flatMap((ancestor) => {
+      const isRedundant = (need: Draft): boolean =>
+        need !== ancestor && (line.includes(need) || lineage(need).includes(ancestor));
+      return (stated.get(ancestor) ?? []).filter((need) => !isRedundant(need));
+    });
     needs.set(draft, [...targets, ...requiredSubtasks(draft)].flatMap(expandToTasks));
-    onDoneNeeds(
-      draft,
-      targets.filter(({ state }) => state === 'done'),
-    );
-    const reason = line.map((ancestor) => waiting.get(ancestor)).find((one) => one !== undefined);
-    if (reason !== undefined) waiting.set(draft, reason);
+    const done = targets.filter(({ state }) => state === 'done');
+    onDoneNeeds(draft, done);
+
+    const [awaited] = line.flatMap((ancestor) => waiting.get(ancestor) ?? []);
+    if (awaited !== undefined) waiting.set(draft, awaited);
   }
   if (fulfilled > 0) {
-    diagnostics.note(
-      0,
-      `${fulfilled} ${fulfilled === 1 ? 'dependency is' : 'dependencies are'} already done`,
-    );
+    const subject = fulfilled === 1 ? 'dependency is' : 'dependencies are';
+    diagnostics.note(0, `${fulfilled} ${subject} already done`);
   }
 
   // Add the dependencies that follow from the order of the list, unless that creates a cycle.
@@ -98,29 +93,13 @@ export function resolveNeeds(
   const graph = contradicts ? needs : withOrder;
   if (!diagnostics.isPerTask) leaveOutObstructed(graph, ids, diagnostics);
   leaveOutWaiting(graph, waiting, ids, diagnostics);
-
-  for (const cycle of findCycles(graph, ids)) {
-    const { path, members } = cycle;
-    const lines = [...new Set(members.map(({ line }) => line))].toSorted((a, b) => a - b);
-    const shown = path.length > 12 ? [...path.slice(0, 6), '...', ...path.slice(-5)] : path;
-    const where =
-      diagnostics.sources.length > 0
-        ? diagnostics.formatPlaces(lines)
-        : `lines ${lines.slice(0, 12).join(', ')}`;
-    const what = `tasks have a circular dependency: ${shown.join(' -> ')} (${where})`;
-    for (const draft of diagnostics.isPerTask ? members : [cycle.first]) {
-      diagnostics.taskProblem(draft, what, 'remove one of these `needs`');
-    }
-  }
+  reportCycles(graph, ids, diagnostics);
 
   const resolved = new Map<Draft, string[]>();
   for (const [draft, own] of graph) {
-    const names = [
-      ...new Set([
-        ...own.map((one) => ids.get(one)!),
-        ...lineage(draft).flatMap((one) => external.get(one) ?? []),
-      ]),
-    ];
+    const inList = own.map((need) => ids.get(need)!);
+    const inRun = lineage(draft).flatMap((ancestor) => external.get(ancestor) ?? []);
+    const names = [...new Set([...inList, ...inRun])];
     if (names.length > NEEDS_MAX) {
       diagnostics.taskProblem(
         draft,
@@ -138,6 +117,10 @@ export function lineage(draft: Draft): Draft[] {
   const line = [draft];
   for (let above = draft.parent; above !== null; above = above.parent) line.push(above);
   return line;
+}
+
+function isFinished({ state }: Draft): boolean {
+  return state === 'done' || state === 'cancelled';
 }
 
 function append<K, V>(map: Map<K, V[]>, key: K, value: V): void {
@@ -187,6 +170,17 @@ function resolveStatedNeeds(
     }
   };
 
+  const reportUnknownNeed = (draft: Draft, name: string): void => {
+    suggestions += 1;
+    let todo = 'give the id of a task in this file, or remove it from `needs`';
+    if (suggestions <= SUGGESTIONS_MAX) {
+      const close = closest(name, [...ids.values(), ...outside].slice(0, 1_000));
+      if (close !== null) todo = `did you mean \`${close}\`?`;
+    }
+    const what = `\`${ids.get(draft)}\` needs \`${clip(name)}\`, which is not a task`;
+    out.taskProblem(draft, what, todo);
+  };
+
   for (const draft of drafts) {
     for (const { name } of draft.blocks) {
       const blocked = findDraft(name);
@@ -194,9 +188,10 @@ function resolveStatedNeeds(
     }
 
     if (draft.state !== 'open') continue;
-    for (const name of out.collect(draft.problems, () =>
+    const names = out.collect(draft.problems, () =>
       readListField(draft.fields.needs, 'needs', draft.line, out),
-    )) {
+    );
+    for (const name of names) {
       const need = findDraft(name);
       // If a draft's own name is also the id of one of the run's other tasks, `needs` means that
       // other task.
@@ -205,19 +200,7 @@ function resolveStatedNeeds(
       } else if (outside.has(name)) {
         append(result.external, draft, name);
       } else {
-        const close =
-          suggestions++ < SUGGESTIONS_MAX
-            ? closest(name, [...ids.values(), ...outside].slice(0, 1_000))
-            : null;
-        const todo =
-          close === null
-            ? 'give the id of a task in this file, or remove it from `needs`'
-            : `did you mean \`${close}\`?`;
-        out.taskProblem(
-          draft,
-          `\`${ids.get(draft)}\` needs \`${clip(name)}\`, which is not a task`,
-          todo,
-        );
+        reportUnknownNeed(draft, name);
       }
     }
 
@@ -252,11 +235,13 @@ function createDraftLookup(
       for (const name of getNames(draft)) {
         if (typeof name !== 'string' || name === '') continue;
         const key = name.toLowerCase();
-        found.set(key, found.has(key) && found.get(key) !== draft ? null : draft);
+        const isAmbiguous = found.has(key) && found.get(key) !== draft;
+        found.set(key, isAmbiguous ? null : draft);
       }
     }
     return found;
   };
+
   const byId = index((draft) => [ids.get(draft)]);
   let others: Map<string, Draft | null>[] | undefined;
   return (name) => {
@@ -283,7 +268,8 @@ function leaveOutObstructed(
     if (what === undefined) continue;
     const shown = drafts.slice(0, NAMED_MAX).map((draft) => ids.get(draft));
     const more = drafts.length > NAMED_MAX ? ` and ${drafts.length - NAMED_MAX} more` : '';
-    const note = `${what}, so left out: ${shown.join(', ')}${more}; ${findObstacle(drafts[0]!)!.todo}`;
+    const { todo } = findObstacle(drafts[0]!)!;
+    const note = `${what}, so left out: ${shown.join(', ')}${more}; ${todo}`;
     for (const draft of drafts) {
       diagnostics.note(draft.line, note);
       graph.delete(draft);
@@ -302,6 +288,7 @@ function leaveOutWaiting(
 ): void {
   const dependents = new Map<Draft, Draft[]>();
   for (const [draft, own] of graph) for (const need of own) append(dependents, need, draft);
+
   // A worklist of the tasks that will not run. It grows while the last loop iterates over it.
   const removed = [...dependents.keys()].filter((need) => !graph.has(need));
   const leaveOut = (draft: Draft, name: string): void => {
@@ -312,9 +299,28 @@ function leaveOutWaiting(
     );
     removed.push(draft);
   };
+
   for (const [draft, name] of waiting) leaveOut(draft, name);
   for (const need of removed) {
     for (const draft of dependents.get(need) ?? []) leaveOut(draft, ids.get(need)!);
+  }
+}
+
+function reportCycles(
+  graph: ReadonlyMap<Draft, readonly Draft[]>,
+  ids: ReadonlyMap<Draft, string>,
+  diagnostics: Diagnostics,
+): void {
+  for (const { first, path, members } of findCycles(graph, ids)) {
+    const lines = [...new Set(members.map(({ line }) => line))].toSorted((a, b) => a - b);
+    let where = `lines ${lines.slice(0, 12).join(', ')}`;
+    if (diagnostics.sources.length > 0) where = diagnostics.formatPlaces(lines);
+
+    const shown = path.length > 12 ? [...path.slice(0, 6), '...', ...path.slice(-5)] : path;
+    const what = `tasks have a circular dependency: ${shown.join(' -> ')} (${where})`;
+    for (const draft of diagnostics.isPerTask ? members : [first]) {
+      diagnostics.taskProblem(draft, what, 'remove one of these `needs`');
+    }
   }
 }
 
@@ -322,21 +328,19 @@ function findCycles(
   graph: ReadonlyMap<Draft, readonly Draft[]>,
   ids: ReadonlyMap<Draft, string>,
 ): { first: Draft; path: readonly string[]; members: Draft[] }[] {
-  const drafts = [...graph.keys()];
-  const neededIds = (draft: Draft): string[] => [
-    ...new Set(graph.get(draft)!.flatMap((one) => (graph.has(one) ? ids.get(one)! : []))),
-  ];
-  const dag = buildDependencyDag(
-    drafts.map((draft) => ({ id: ids.get(draft)!, needs: neededIds(draft) })),
-  );
-  return (dag.ok ? [] : dag.problems).flatMap((problem) => {
-    if (problem.kind !== 'cycle') return [];
-    return [
-      {
-        first: drafts[problem.at]!,
-        path: problem.path,
-        members: problem.positions.map((i) => drafts[i]!),
-      },
-    ];
+  const nodes = [...graph].map(([draft, needs]) => {
+    const neededIds = needs.filter((need) => graph.has(need)).map((need) => ids.get(need)!);
+    return { id: ids.get(draft)!, needs: [...new Set(neededIds)] };
   });
+  const dag = buildDependencyDag(nodes);
+  if (dag.ok) return [];
+
+  const drafts = [...graph.keys()];
+  return dag.problems
+    .filter((problem) => problem.kind === 'cycle')
+    .map(({ at, path, positions }) => ({
+      first: drafts[at]!,
+      path,
+      members: positions.map((position) => drafts[position]!),
+    }));
 }

@@ -24,37 +24,33 @@ export function tasksForFailingChecks(
   baseline: Pick<work.BaselineResult, 'verdicts'>,
   red: NonNullable<work.BaselineResult['red']>,
 ): work.TaskSpec[] {
+  const failing = baseline.verdicts.filter(
+    ({ status }) => status === 'red' || status === 'timed-out',
+  );
   const found: work.TaskSpec[] = [];
-  const isFailing = ({ status }: work.VerdictSummary): boolean =>
-    status === 'red' || status === 'timed-out';
   const covered = new Set<string>();
-  for (const { check, status, cause, failed, findings } of baseline.verdicts.filter(isFailing)) {
+  for (const verdict of failing) {
+    const { check, cause, failed } = verdict;
     if (covered.has(check)) continue;
-    const others = baseline.verdicts.filter(
-      (other) =>
-        other.check !== check &&
-        isFailing(other) &&
-        failed > 0 &&
-        cause !== '' &&
-        other.cause === cause,
-    );
-    for (const other of others) covered.add(other.check);
-    const lines = red.find((one) => one.check === check)?.lines ?? [];
-    const counts = [formatCount(failed, 'failing test'), formatCount(findings, 'finding')].filter(
-      (part) => part !== '',
-    );
-    const summary = [status === 'red' ? 'fails' : 'times out', ...counts, cause].filter(
-      (part) => part !== '',
-    );
-    const id = uniqueId(`red-${slug(check)}`, (taken) => found.some((task) => task.id === taken));
-    const same =
-      others.length === 0
-        ? ''
-        : ` The same tests fail in ${others.map((other) => other.check).join(', ')}.`;
-    const text = `\`${check}\` ${summary.join(', ')} on the base commit.${same} Repair the code, not the check.\n\n${lines.join('\n')}`;
+
+    const namesFailingTests = failed > 0 && cause !== '';
+    const others = failing
+      .filter((other) => namesFailingTests && other.check !== check && other.cause === cause)
+      .map((other) => other.check);
+    for (const other of others) covered.add(other);
+
+    let title = `make \`${check}\` pass`;
+    let text = `\`${check}\` ${describeFailure(verdict)} on the base commit.`;
+    if (others.length > 0) {
+      title += `; the same tests fail in ${formatCount(others.length, 'more check')}`;
+      text += ` The same tests fail in ${others.join(', ')}.`;
+    }
+    const lines = red.find((output) => output.check === check)?.lines ?? [];
+    text += ` Repair the code, not the check.\n\n${lines.join('\n')}`;
+
     found.push({
-      id,
-      title: `make \`${check}\` pass${same === '' ? '' : `; the same tests fail in ${formatCount(others.length, 'more check')}`}`,
+      id: uniqueId(`red-${slug(check)}`, (id) => found.some((task) => task.id === id)),
+      title,
       text: text.trim().slice(0, TEXT_MAX),
       needs: [],
       claims: [],
@@ -70,6 +66,14 @@ export function tasksForFailingChecks(
     });
   }
   return found;
+}
+
+function describeFailure({ status, cause, failed, findings }: work.VerdictSummary): string {
+  const parts = [status === 'red' ? 'fails' : 'times out'];
+  if (failed !== 0) parts.push(formatCount(failed, 'failing test'));
+  if (findings !== 0) parts.push(formatCount(findings, 'finding'));
+  if (cause !== '') parts.push(cause);
+  return parts.join(', ');
 }
 
 /**
@@ -104,23 +108,22 @@ export function admitFoundTasks(
   const refused: string[] = [];
   for (const task of tasks) {
     if (joined.length >= FOUND_MAX || taken.size >= TASKS_MAX) {
-      refused.push(
-        `${tasks.length - joined.length - refused.length} more tasks were dropped: the run has reached its task limit`,
-      );
+      const dropped = tasks.length - joined.length - refused.length;
+      refused.push(`${dropped} more tasks were dropped: the run has reached its task limit`);
       break;
     }
-    const needs = task.needs.map((id) => names.get(id) ?? (known.has(id) ? id : null));
-    if (needs.includes(null)) {
-      refused.push(
-        `task ${task.id} needs ${task.needs[needs.indexOf(null)]}, which does not exist`,
-      );
+    const missing = task.needs.find((need) => !names.has(need) && !known.has(need));
+    if (missing !== undefined) {
+      refused.push(`task ${task.id} needs ${missing}, which does not exist`);
       continue;
     }
-    const id = uniqueId(task.id.slice(0, ID_MAX), (one) => taken.has(one));
+
+    const needs = task.needs.map((need) => names.get(need) ?? need);
+    const id = uniqueId(task.id.slice(0, ID_MAX), (candidate) => taken.has(candidate));
     names.set(task.id, id);
     taken.add(id);
     const rivals = task.rivals.length === 0 ? [] : [...task.rivals, ...guests].slice(0, RIVALS_MAX);
-    joined.push({ ...task, id, needs: needs as string[], rivals, given: false, goal });
+    joined.push({ ...task, id, needs, rivals, given: false, goal });
   }
   return { tasks: joined, refused };
 }
@@ -139,7 +142,10 @@ export function trimProbeResult(result: work.ProbeResult): Omit<work.ProbeResult
 
 function takeWithinChars<T>(items: readonly T[], chars: number): T[] {
   let left = chars;
-  return items.filter((item) => (left -= JSON.stringify(item).length) >= 0);
+  return items.filter((item) => {
+    left -= JSON.stringify(item).length;
+    return left >= 0;
+  });
 }
 
 function uniqueId(id: string, taken: (id: string) => boolean): string {
@@ -155,5 +161,5 @@ function slug(name: string): string {
 }
 
 function formatCount(n: number, what: string): string {
-  return n === 0 ? '' : `${n} ${what}${n === 1 ? '' : 's'}`;
+  return n === 1 ? `1 ${what}` : `${n} ${what}s`;
 }

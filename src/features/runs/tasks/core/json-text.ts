@@ -10,6 +10,9 @@ import { NESTING_MAX, type TaskProblem } from './draft.ts';
 const CONTAINERS_MAX = 1_000_000;
 const SCALAR = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 
+/** The kind of token that may come next. */
+type Expected = 'value' | 'key' | 'colon' | 'comma';
+
 /** Returns a problem if the text is too large or too deeply nested to parse, and otherwise null. */
 export function jsonSizeProblem(text: string): TaskProblem | null {
   let depth = 0;
@@ -20,20 +23,18 @@ export function jsonSizeProblem(text: string): TaskProblem | null {
       i = stringEnd(text, i);
     } else if (char === '}' || char === ']') {
       depth--;
-    } else if (char !== '{' && char !== '[') {
-      continue;
-    } else if (++depth > NESTING_MAX) {
-      return {
-        line: lineAt(text, i),
-        what: `JSON is nested too deeply: more than ${NESTING_MAX} levels`,
-        todo: 'flatten it',
-      };
-    } else if (++containers > CONTAINERS_MAX) {
-      return {
-        line: 0,
-        what: `the file has more than ${CONTAINERS_MAX} objects and lists`,
-        todo: 'split it into several runs',
-      };
+    } else if (char === '{' || char === '[') {
+      depth++;
+      containers++;
+    }
+
+    if (depth > NESTING_MAX) {
+      const what = `JSON is nested too deeply: more than ${NESTING_MAX} levels`;
+      return { line: lineAt(text, i), what, todo: 'flatten it' };
+    }
+    if (containers > CONTAINERS_MAX) {
+      const what = `the file has more than ${CONTAINERS_MAX} objects and lists`;
+      return { line: 0, what, todo: 'split it into several runs' };
     }
   }
   return null;
@@ -46,7 +47,7 @@ export function jsonSizeProblem(text: string): TaskProblem | null {
 export function jsonError(text: string): TaskProblem {
   // The brackets that would close the open arrays and objects, innermost last.
   const closers: string[] = [];
-  let expected: 'value' | 'key' | 'colon' | 'comma' = 'value';
+  let expected: Expected = 'value';
   let previous = 0; // offset of the previous token
 
   const error = (at: number, what: string, todo: string): TaskProblem => ({
@@ -56,19 +57,21 @@ export function jsonError(text: string): TaskProblem {
   });
 
   for (let i = 0; i < text.length; i++) {
-    const char = text[i]!;
+    const char = text.charAt(i);
     if (' \t\n\r'.includes(char)) continue;
     const start = i;
     SCALAR.lastIndex = i;
 
-    if (char === closers.at(-1) && text[previous] === ',') {
+    const closer = closers.at(-1);
+    const previousChar = text.charAt(previous);
+    if (char === closer && previousChar === ',') {
       return error(previous, `a comma before \`${char}\``, 'remove the trailing comma');
     }
-    if (char === closers.at(-1) && (expected === 'comma' || '[{'.includes(text[previous]!))) {
+    if (char === closer && (expected === 'comma' || '[{'.includes(previousChar))) {
       closers.pop();
       expected = 'comma';
-    } else if (expected === 'comma' && char === ',' && closers.length > 0) {
-      expected = closers.at(-1) === '}' ? 'key' : 'value';
+    } else if (expected === 'comma' && char === ',' && closer !== undefined) {
+      expected = closer === '}' ? 'key' : 'value';
     } else if (expected === 'colon' && char === ':') {
       expected = 'value';
     } else if (char === '"' && (expected === 'key' || expected === 'value')) {
@@ -90,28 +93,23 @@ export function jsonError(text: string): TaskProblem {
     } else if (char === '/' || char === '#') {
       return error(i, 'a comment', 'remove it; JSON allows no comments');
     } else {
-      const after =
-        closers.length === 0 ? 'the end of the file' : `a comma or \`${closers.at(-1)}\``;
-      const wanted = {
-        value: 'a value',
-        key: 'a key in double quotes',
-        colon: 'a colon',
-        comma: after,
-      }[expected];
-      return error(
-        i,
-        `${describeCharacter(char)} where ${wanted} is expected`,
-        `fix the syntax on that line${expected === 'comma' ? ' or at the end of the line above' : ''}`,
-      );
+      const what = `${describeCharacter(char)} where ${describeExpected(expected, closer)} is expected`;
+      const orAbove = expected === 'comma' ? ' or at the end of the line above' : '';
+      return error(i, what, `fix the syntax on that line${orAbove}`);
     }
     previous = start;
   }
 
-  return error(
-    previous,
-    'the text ends too early',
-    `complete it${closers.length === 0 ? '' : `, and close it with \`${closers.toReversed().join('')}\``}`,
-  );
+  let todo = 'complete it';
+  if (closers.length > 0) todo += `, and close it with \`${closers.toReversed().join('')}\``;
+  return error(previous, 'the text ends too early', todo);
+}
+
+function describeExpected(expected: Expected, closer: string | undefined): string {
+  if (expected === 'value') return 'a value';
+  if (expected === 'key') return 'a key in double quotes';
+  if (expected === 'colon') return 'a colon';
+  return closer === undefined ? 'the end of the file' : `a comma or \`${closer}\``;
 }
 
 /**
@@ -123,16 +121,18 @@ export function entryLines(text: string, root: unknown): Map<unknown, number[]> 
   // The open arrays and objects, innermost last, each with its parsed value. `lines` is null for an
   // object.
   const open: { readonly value: unknown; readonly lines: number[] | null }[] = [];
+  let line = 1;
   // `keyStart` and `keyEnd` delimit the latest string, which is the key if a nested value opens in
   // an object.
-  let line = 1;
   let keyStart = 0;
   let keyEnd = 0;
   let startsEntry = false;
+
   for (let i = 0; i < text.length; i++) {
-    const char = text[i]!;
+    const char = text.charAt(i);
     if (char === '\n') line++;
     if (char <= ' ') continue;
+
     const inner = open.at(-1);
     if (startsEntry && char !== ']') inner?.lines?.push(line);
     if (char === '"') {
@@ -145,10 +145,10 @@ export function entryLines(text: string, root: unknown): Map<unknown, number[]> 
       let value = inner === undefined ? root : undefined;
       if (Array.isArray(inner?.value)) value = inner.value[(inner.lines?.length ?? 0) - 1];
       else if (isRecord(inner?.value)) value = inner.value[text.slice(keyStart + 1, keyEnd)];
-      open.push({ value, lines: char === '[' ? [] : null });
-      if (char === '[' && Array.isArray(value) && value.length > 0) {
-        found.set(value, open.at(-1)!.lines!);
-      }
+
+      const lines = char === '[' ? [] : null;
+      open.push({ value, lines });
+      if (lines !== null && Array.isArray(value) && value.length > 0) found.set(value, lines);
     }
     startsEntry = char === '[' || char === ',';
   }
@@ -176,7 +176,6 @@ function describeCharacter(char: string): string {
   if (char === '\u00a0') return 'a no-break space';
   if (/[“”„‘’]/.test(char)) return `the typographic quote ${char}`;
   if (char === '`') return 'a backtick';
-  return /[!-~\p{L}]/u.test(char)
-    ? `\`${char}\``
-    : `the character U+${char.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}`;
+  if (/[!-~\p{L}]/u.test(char)) return `\`${char}\``;
+  return `the character U+${char.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}`;
 }

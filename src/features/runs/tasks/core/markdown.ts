@@ -48,6 +48,9 @@ const IN_NO_TASK = 'in no task; agents get it only as background';
 const LEADING_BOX = /^\s*(?:[-*+]|\d{1,9}[.)])\s+\[ \]/;
 const OPEN_BOX = /(?<!\w)[[［]\s\\?[\]］]|☐/;
 
+type ListKind = ReturnType<typeof sectionKind>;
+type Markers = ReturnType<typeof parseMarkers>;
+
 /** A heading, and the prose that introduces all tasks below it. */
 interface Section {
   readonly heading: Block | null;
@@ -83,6 +86,7 @@ export function readMarkdown(
   const { readAs = [], columns = {} } = options;
   const outline = parseMarkdownOutline(text, diagnostics);
   if (diagnostics.problems.length > 0) return [];
+
   const form = readAs.find((reading) => reading !== 'ordered' && reading !== 'unordered');
   const hasColumns = Object.keys(columns).length > 0;
   const hasBoxes = outline.blocks.some(containsCheckbox);
@@ -137,10 +141,9 @@ function tableReading(
   const drafts = readTable(table.rows, options, diagnostics);
   const phases = phasesByLine(outline.blocks, outline.lines);
   if (!hasChosenOrder(options)) orderPhases(drafts, ({ line }) => phases.get(line), diagnostics);
-  const other = linesOutside(outline, [
-    ...table.blocks,
-    ...outline.blocks.filter(({ kind }) => kind === 'heading'),
-  ]);
+
+  const headings = outline.blocks.filter(({ kind }) => kind === 'heading');
+  const other = linesOutside(outline, [...table.blocks, ...headings]);
   for (const line of other) diagnostics.note(line, IN_NO_TASK);
   return {
     drafts,
@@ -184,6 +187,7 @@ function listReading(
     { isChecklist, phases, setsOrder: !hasChosenOrder(options), hasProse },
     diagnostics,
   );
+
   const isPlan =
     other.length > 0 ||
     drafts.some(({ after, fields }) => after.length > 0 || isStep(String(fields.title)));
@@ -235,18 +239,19 @@ class ListReader {
    */
   read(blocks: readonly Block[]): Placed[] {
     this.#contextMax = Math.min(CONTEXT_MAX, CONTEXT_TOTAL_MAX / Math.max(1, blocks.length));
-    const sections: Section[] = [{ heading: null, intro: [] }];
+    let section: Section = { heading: null, intro: [] };
+    const sections = [section]; // the current section, after those that enclose it
     let pending: Block[] = []; // prose since the last heading or task
     let lead: readonly Block[] = []; // prose that introduces the current list only
     let label: Block | undefined; // the latest prose block in this section
     let hasTasks = false;
 
     for (const block of blocks) {
-      const section = sections.at(-1)!;
       if (block.kind === 'heading') {
         if (!hasTasks) section.intro = pending;
-        while ((sections.at(-1)!.heading?.level ?? 0) >= block.level) sections.pop();
-        sections.push({ heading: block, intro: [] });
+        while ((sections.at(-1)?.heading?.level ?? 0) >= block.level) sections.pop();
+        section = { heading: block, intro: [] };
+        sections.push(section);
         if (mentionsAttribute(block.title)) this.#diagnostics.note(block.line, UNREAD_ATTRIBUTE);
         pending = [];
         lead = [];
@@ -256,24 +261,16 @@ class ListReader {
       }
 
       if (block.kind !== 'item') label = block;
-      const labelKind =
-        label !== undefined && this.#isLabel(label) ? sectionKind(this.#lineAt(label.end)) : null;
-      // Without checkboxes, the list's label or heading tells whether its items are `tasks`, `done`
-      // tasks or just `prose`.
-      const kind = this.#isChecklist
-        ? null
-        : (labelKind ?? sectionKind(section.heading?.title ?? ''));
-      const isTask =
-        block.kind === 'item' &&
-        (this.#isChecklist ? this.#containsBox(block) : kind !== 'prose' || block.level > 0);
-      if (!isTask) {
+      const kind = this.#listKind(label, section);
+      if (!this.#holdsTasks(block, kind)) {
         this.#noteIgnoredSyntax(block);
         if (block.kind !== 'item' || (pending.length > 0 && !hasTasks)) pending.push(block);
         continue;
       }
 
       if (!hasTasks) {
-        lead = pending.length > 0 && this.#isLabel(pending.at(-1)!) ? pending.splice(-1) : [];
+        const last = pending.at(-1);
+        lead = last !== undefined && this.#isLabel(last) ? pending.splice(-1) : [];
         section.intro = pending;
       } else if (pending.length > 0) {
         lead = pending;
@@ -282,11 +279,28 @@ class ListReader {
       hasTasks = true;
 
       const headings = sections.flatMap(({ heading }) => heading ?? []);
-      const path = headings.flatMap(({ title }) => title.slice(0, 500) || []);
+      const path = headings.map(({ title }) => title.slice(0, 500)).filter((title) => title !== '');
       const prose = [...sections.flatMap(({ intro }) => intro.slice(0, 200)), ...lead.slice(-200)];
       this.#readItem(block, { headings, path, prose, isDone: kind === 'done' }, null);
     }
     return this.#placed;
+  }
+
+  /**
+   * Without checkboxes, the list's label or heading tells whether its items are `tasks`, `done`
+   * tasks or just `prose`.
+   */
+  #listKind(label: Block | undefined, { heading }: Section): ListKind {
+    if (this.#isChecklist) return null;
+    const hasLabel = label !== undefined && this.#isLabel(label);
+    const labelKind = hasLabel ? sectionKind(this.#lineAt(label.end)) : null;
+    return labelKind ?? sectionKind(heading?.title ?? '');
+  }
+
+  #holdsTasks(block: Block, kind: ListKind): boolean {
+    if (block.kind !== 'item') return false;
+    if (this.#isChecklist) return this.#containsBox(block);
+    return kind !== 'prose' || block.level > 0;
   }
 
   /**
@@ -300,26 +314,8 @@ class ListReader {
     if (this.#openTasks > 2 * TASKS_MAX) return;
 
     const marks = parseMarkers(block.title);
-    const nested = block.children.filter((child) => child.kind === 'item');
-    const isLabel = this.#isChecklist
-      ? marks.box === null
-      : block.level === 0 && nested.length > 0 && /:\**$/.test(marks.title);
-    if (isLabel) {
-      const prose = block.children.filter((child) => child.kind !== 'item');
-      const isDone = above.isDone || (!this.#isChecklist && sectionKind(marks.title) === 'done');
-      const inner = {
-        ...above,
-        path: [...above.path, marks.title.slice(0, 500)],
-        prose: [...above.prose, ...prose],
-        isDone,
-      };
-      if (mentionsAttribute(marks.title)) this.#diagnostics.note(block.line, UNREAD_ATTRIBUTE);
-      this.used.add({ line: block.line, end: block.line });
-      for (const child of nested) {
-        if (!this.#isChecklist || this.#containsBox(child)) this.#readItem(child, inner, parent);
-      }
-      for (const text of prose) this.#noteIgnoredSyntax(text);
-      return;
+    if (this.#isLabelItem(block, marks)) {
+      return this.#readLabelItem(block, marks.title, above, parent);
     }
 
     const state = above.isDone && marks.box === null ? 'done' : marks.state;
@@ -345,7 +341,7 @@ class ListReader {
       );
     }
 
-    const candidates = nested.filter((child) => !this.#isChecklist || this.#containsBox(child));
+    const candidates = this.#nestedItems(block);
     // If one nested item is a sub-task, all of them are. Otherwise they are steps in this task's
     // text, except that unticked boxes below a task that is not open become tasks.
     let subtasks: Block[] = [];
@@ -355,10 +351,12 @@ class ListReader {
     const head = { number: block.line, text: marks.title, isCode: false };
     const body = this.#bodyLines(block, subtasks);
     if (this.#isChecklist && block.level === 0) this.#noteStrayBoxes(head, body);
+
     const status = block.level > 0 ? sectionStatus(this.#outline, block) : null;
     const named = stateNamed(status?.name ?? '', this.#options.statuses);
-    const form =
-      block.level === 0 ? 'item' : this.#isChecklist || isStep(marks.title) ? 'section' : 'text';
+    let form: 'item' | 'section' | 'text' = 'text';
+    if (block.level === 0) form = 'item';
+    else if (this.#isChecklist || isStep(marks.title)) form = 'section';
     const draft = readEntry(head, body, named === 'done' ? named : state, this.#diagnostics, form);
 
     // A task in review is not done, even if all its steps are ticked.
@@ -396,6 +394,35 @@ class ListReader {
     }
   }
 
+  #isLabelItem(block: Block, { box, title }: Markers): boolean {
+    if (this.#isChecklist) return box === null;
+    const hasNestedList = block.children.some(({ kind }) => kind === 'item');
+    return block.level === 0 && hasNestedList && /:\**$/.test(title);
+  }
+
+  /** Reads the items below a label, with the label and its prose in their context. */
+  #readLabelItem(block: Block, title: string, above: Surroundings, parent: Draft | null): void {
+    const prose = block.children.filter((child) => child.kind !== 'item');
+    const inner = {
+      ...above,
+      path: [...above.path, title.slice(0, 500)],
+      prose: [...above.prose, ...prose],
+      isDone: above.isDone || (!this.#isChecklist && sectionKind(title) === 'done'),
+    };
+
+    if (mentionsAttribute(title)) this.#diagnostics.note(block.line, UNREAD_ATTRIBUTE);
+    this.used.add({ line: block.line, end: block.line });
+    for (const child of this.#nestedItems(block)) this.#readItem(child, inner, parent);
+    for (const text of prose) this.#noteIgnoredSyntax(text);
+  }
+
+  /** Returns the items directly below `block`. In a checklist, they must contain a checkbox. */
+  #nestedItems(block: Block): Block[] {
+    return block.children.filter(
+      (child) => child.kind === 'item' && (!this.#isChecklist || this.#containsBox(child)),
+    );
+  }
+
   /**
    * Whether a nested item is a sub-task, because it or one of its descendants has its own
    * attributes or task number. Otherwise it is a step in its parent's text.
@@ -403,7 +430,8 @@ class ListReader {
   #isSubtask(block: Block, parentTitle: string): boolean {
     if (block.kind !== 'item') return false;
     const { box, title } = parseMarkers(block.title);
-    const below = block.children[0]?.kind === 'text' ? this.#lineAt(block.children[0].line) : '';
+    const [first] = block.children;
+    const below = first?.kind === 'text' ? this.#lineAt(first.line) : '';
     const hasOwnIdentity =
       (hasAttributes(title) && !title.startsWith('(')) ||
       hasAttributes(below) ||
@@ -447,8 +475,10 @@ class ListReader {
         outdent(this.#outline.lines.slice(block.line - 1, block.end));
       this.#contextTexts.set(block, text);
       if (context.length + text.length > this.#contextMax) continue;
+
       this.used.add(block);
-      context += context === '' ? text : `${block.kind === 'item' ? '\n' : '\n\n'}${text}`;
+      if (context !== '') context += block.kind === 'item' ? '\n' : '\n\n';
+      context += text;
     }
     return context;
   }
@@ -485,7 +515,8 @@ class ListReader {
   #noteIgnoredSyntax(block: Block): void {
     for (let line = block.line; line <= block.end; line++) {
       const text = this.#lineAt(line);
-      if (/\[ \]/.test(block.kind === 'code' ? text : text.replace(/`[^`]*`/g, ''))) {
+      const searched = block.kind === 'code' ? text : text.replace(/`[^`]*`/g, '');
+      if (searched.includes('[ ]')) {
         this.#diagnostics.note(line, 'a checkbox in a quote, table or code block is not a task');
       } else if (block.kind !== 'code' && mentionsAttribute(text)) {
         this.#diagnostics.note(line, UNREAD_ATTRIBUTE);

@@ -50,28 +50,33 @@ export function parseMarkdownOutline(text: string, diagnostics: Diagnostics): Ou
     diagnostics.problem(line, what, todo);
     return { lines: [], blocks: [], code: new Set(), frontMatter };
   };
+
   const given = body.split('\n');
   if (given.length > LINES_MAX) {
     return reject(0, `the file has more than ${LINES_MAX} lines`, 'split it into several runs');
   }
-  if (given.filter((line) => ITEM_START.test(line) || line.startsWith('#')).length > RECORDS_MAX) {
+  const records = given.filter((line) => ITEM_START.test(line) || line.startsWith('#'));
+  if (records.length > RECORDS_MAX) {
     return reject(
       0,
       `the file has more than ${RECORDS_MAX} list items and headings`,
       'split it into several runs',
     );
   }
+
   const source = given.map(withVisibleStart);
   const deep = firstTooDeepLine(source, ITEM_START);
   if (deep > 0) {
     return reject(deep, `lists or quotes are nested ${NESTING_MAX} levels deep`, 'flatten them');
   }
+
   lengthenOuterFences(source);
   const code = /```|~~~/.test(text) ? fencedLines(source) : new Set<number>();
   const conflict = source.findIndex((line, i) => line.startsWith('<<<<<<< ') && !code.has(i + 1));
   if (conflict >= 0) {
     return reject(conflict + 1, 'the file has an unresolved merge conflict', 'resolve it');
   }
+
   const lines = withoutComments(source, code, diagnostics).map((line, i) =>
     code.has(i + 1) ? line : withStandardMarker(line),
   );
@@ -88,21 +93,23 @@ export function firstTooDeepLine(lines: readonly string[], indentation: RegExp):
     const indent = indentation.exec(line)?.[0].length;
     if (indent === undefined) return TOO_DEEP.test(line);
     while ((indents.at(-1) ?? -1) >= indent) indents.pop();
-    return indents.push(indent) > NESTING_MAX || TOO_DEEP.test(line.slice(indent));
+    indents.push(indent);
+    return indents.length > NESTING_MAX || TOO_DEEP.test(line.slice(indent));
   };
   return lines.findIndex(isDeep) + 1;
 }
 
 export function indentWidth(line: string): number {
-  return /^[ \t]*/.exec(line)![0].replaceAll('\t', '    ').length;
+  const [indent = ''] = /^[ \t]*/.exec(line) ?? [];
+  return indent.replaceAll('\t', '    ').length;
 }
 
 /** Joins lines and removes their common indentation. */
 export function outdent(lines: readonly string[]): string {
-  const depth = lines.reduce(
-    (least, line) => (line.trim() === '' ? least : Math.min(least, line.search(/\S/))),
-    Infinity,
-  );
+  let depth = Infinity;
+  for (const line of lines) {
+    if (line.trim() !== '') depth = Math.min(depth, line.search(/\S/));
+  }
   return lines
     .map((line) => (line.trim() === '' ? '' : line.slice(depth)))
     .join('\n')
@@ -113,17 +120,17 @@ export function outdent(lines: readonly string[]): string {
 export function splitFrontMatter(text: string): { frontMatter: string; body: string } {
   const start = /^\n{0,8}---[ \t]*\n(?=(?:#.*\n|\n){0,8}[\w-]+:)/.exec(text)?.[0].length ?? 0;
   const end = start > 0 ? text.indexOf('\n---', start) : -1;
+  if (end < 0) return { frontMatter: '', body: text };
+
   const lines = text.slice(0, end + 4).split('\n');
-  if (end < 0 || lines.some((line) => CHECKLIST_LINE.test(line) && !line.startsWith(' '))) {
-    return { frontMatter: '', body: text };
-  }
-  return {
-    frontMatter: text
-      .slice(0, end)
-      .replace(/---[ \t]*/, '')
-      .replaceAll('\u00a0', ' '),
-    body: '\n'.repeat(lines.length - 1) + text.slice(end + 4),
-  };
+  const hasChecklist = lines.some((line) => CHECKLIST_LINE.test(line) && !line.startsWith(' '));
+  if (hasChecklist) return { frontMatter: '', body: text };
+
+  const frontMatter = text
+    .slice(0, end)
+    .replace(/---[ \t]*/, '')
+    .replaceAll('\u00a0', ' ');
+  return { frontMatter, body: '\n'.repeat(lines.length - 1) + text.slice(end + 4) };
 }
 
 function parseBlocks(lines: readonly string[]): Node {
@@ -137,9 +144,8 @@ function parseBlocks(lines: readonly string[]): Node {
  * often do this, and CommonMark would end the block at the first inner fence.
  */
 function lengthenOuterFences(lines: string[]): void {
-  // The line of the outermost open fence, the number of open fences, and whether an inner fence was
-  // seen.
-  let start = 0;
+  // The outermost open fence, the number of open fences, and whether an inner fence was seen.
+  let outer = { index: 0, line: '' };
   let depth = 0;
   let isNested = false;
   // A fence without a language opens an inner block if it follows a blank line or a colon, and has
@@ -149,31 +155,37 @@ function lengthenOuterFences(lines: string[]): void {
   // The marker of the open fence if it uses tildes or at least four backticks, and otherwise ''.
   // Such a block is skipped.
   let longFence = '';
-  lines.forEach((line, i) => {
+
+  for (const [i, line] of lines.entries()) {
     const long = /^[ \t]{0,40}(`{4,20}|~{3,20})/.exec(line)?.[1];
     if (long !== undefined && depth === 0) {
-      longFence = longFence === '' ? long : long.startsWith(longFence) ? '' : longFence;
+      if (longFence === '') longFence = long;
+      else if (long.startsWith(longFence)) longFence = '';
     }
-    if (longFence !== '') return;
-    const info = /^[ \t]{0,40}```([^`]*)$/.exec(line)?.[1]!.trim();
-    if (info === undefined) return;
+    if (longFence !== '') continue;
+
+    const info = /^[ \t]{0,40}```([^`]*)$/.exec(line)?.[1]?.trim();
+    if (info === undefined) continue;
     if (depth === 0) {
-      start = i;
+      outer = { index: i, line };
       depth = 1;
       isNested = false;
-    } else if (
-      /```\s*(?:markdown|md)\s*$/.test(lines[start]!) &&
-      (info !== '' || (depth === 1 && isIntroduced(i)))
-    ) {
-      depth = depth + 1;
+      continue;
+    }
+
+    const quotesMarkdown = /```\s*(?:markdown|md)\s*$/.test(outer.line);
+    const opensInner = quotesMarkdown && (info !== '' || (depth === 1 && isIntroduced(i)));
+    if (opensInner) {
+      depth++;
       isNested = true;
     } else if (info === '') {
       depth--;
     }
     if (depth === 0 && isNested) {
-      for (const at of [start, i]) lines[at] = lines[at]!.replace('```', '````');
+      lines[outer.index] = outer.line.replace('```', '````');
+      lines[i] = line.replace('```', '````');
     }
-  });
+  }
 }
 
 function fencedLines(lines: readonly string[]): Set<number> {
@@ -232,9 +244,8 @@ function withStandardMarker(line: string): string {
     .replace(/^[\s*+[\]\d.)-]+/, (start) =>
       start.replace(/[\u00a0\u2000-\u200a\u202f\u3000]/g, ' '),
     )
-    .replace(
-      /^([ \t]*)(?:[-*+][ \t]+)?([☐☑☒])[ \t]*/,
-      (_, indent: string, box) => `${indent}- [${box === '☐' ? ' ' : 'x'}] `,
+    .replace(/^([ \t]*)(?:[-*+][ \t]+)?([☐☑☒])[ \t]*/, (_, indent: string, box) =>
+      box === '☐' ? `${indent}- [ ] ` : `${indent}- [x] `,
     )
     .replace(/^([ \t]*)[-*+]?(?=\[[ xX]\][ \t])/, '$1- ');
 }
@@ -266,9 +277,9 @@ function parseLines(lines: readonly string[], offset: number, startDepth: number
   const text = (from: number, to: number, depth: number): Block[] => {
     if (from > to) return [];
     const own = lines.slice(from - 1, to);
-    const checklistIndex =
-      depth < DEPTH_MAX ? own.findIndex((line) => CHECKLIST_LINE.test(line)) : -1;
-    if (checklistIndex < 0) return [block('text', from, to)];
+    const checklistIndex = own.findIndex((line) => CHECKLIST_LINE.test(line));
+    if (checklistIndex < 0 || depth >= DEPTH_MAX) return [block('text', from, to)];
+
     const indent = indentWidth(own[checklistIndex]!);
     const rest = own
       .slice(checklistIndex)
@@ -285,6 +296,7 @@ function parseLines(lines: readonly string[], offset: number, startDepth: number
     if (node.type === 'thematic_break') return [];
     if (node.type === 'block_quote' || depth >= DEPTH_MAX) return [block('text', from, to)];
     if (node.type === 'code_block' && node.info !== null) return [block('code', from, to)];
+
     const first = lines[from - 1]!.slice(column - 1);
     if (node.type === 'heading') {
       // If several lines precede a `---` underline, only the last is the heading.
@@ -296,27 +308,25 @@ function parseLines(lines: readonly string[], offset: number, startDepth: number
       ];
     }
     if (node.type !== 'item') return text(from, to, depth);
-    const children = childNodes(node).flatMap((child) =>
-      child.sourcepos[0][0] === from && child.type !== 'list'
-        ? text(from + 1, child.sourcepos[1][0], depth + 1)
-        : convert(child, depth + 1),
-    );
+
+    const children = childNodes(node).flatMap((child) => {
+      const [[childFrom], [childTo]] = child.sourcepos;
+      const startsWithTitle = childFrom === from && child.type !== 'list';
+      return startsWithTitle ? text(from + 1, childTo, depth + 1) : convert(child, depth + 1);
+    });
     const title = first.replace(/^\s*(?:[-*+]|\d+[.)])/, '').trim();
-    return [
-      block('item', from, to, { title, number: /^\s*(\d+)/.exec(first)?.[1] ?? null, children }),
-    ];
+    const number = /^\s*(\d+)/.exec(first)?.[1] ?? null;
+    return [block('item', from, to, { title, number, children })];
   };
 
   // Attach a block to the item before it if it is indented further. People often indent by two
   // spaces below `1.`, where CommonMark requires three.
+  const indentOf = ({ line }: Block): number => indentWidth(lines[line - offset - 1]!);
   const blocks: Block[] = [];
   for (const next of childNodes(parseBlocks(lines)).flatMap((node) => convert(node, startDepth))) {
     const last = blocks.at(-1);
-    const deeper =
-      last?.kind === 'item'
-        ? indentWidth(lines[next.line - offset - 1]!) - indentWidth(lines[last.line - offset - 1]!)
-        : 0;
-    if (last !== undefined && deeper >= (next.kind === 'item' ? 2 : 1)) {
+    const extraIndentMin = next.kind === 'item' ? 2 : 1;
+    if (last?.kind === 'item' && indentOf(next) - indentOf(last) >= extraIndentMin) {
       last.children.push(next);
       last.end = next.end;
     } else {

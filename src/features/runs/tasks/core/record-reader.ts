@@ -30,6 +30,9 @@ import { reportUnknownStatus, stateNamed } from './status.ts';
 /** A field of a record. Names may repeat, because Jira writes one column for each link. */
 export type Field = readonly [name: string, value: unknown];
 
+/** Returns the fields of one record that have a meaning, in order of precedence. */
+type FieldsWith = (meaning: Meaning) => Field[];
+
 const KEYS: readonly string[] = [...ATTRIBUTES, 'title', 'text', 'given'];
 /** A misspelling of one of these keys is an error. Any other unknown field only gets a note. */
 const SPELL_CHECKED_KEYS: readonly string[] = [
@@ -98,7 +101,10 @@ export class RecordReader {
 
   /** Reports an entry that cannot be read. */
   reject(line: number, what: string, todo: string): Draft | null {
-    return this.addEntry(line, () => (this.#diagnostics.problem(line, what, todo), null));
+    return this.addEntry(line, () => {
+      this.#diagnostics.problem(line, what, todo);
+      return null;
+    });
   }
 
   /**
@@ -125,7 +131,26 @@ export class RecordReader {
 
   #readRecord(given: readonly Field[], line: number, parent: Draft | null, depth: number): Draft {
     const all = this.#groupByMeaning(given, line);
-    const fieldsWith = (meaning: Meaning): Field[] => all.get(meaning) ?? [];
+    const fieldsWith: FieldsWith = (meaning) => all.get(meaning) ?? [];
+    const draft = newDraft(line, this.#readFields(fieldsWith, line, parent));
+    for (const [, id] of fieldsWith('id').slice(1)) draft.aliases.push(scalarText(id));
+    this.#readRelations(fieldsWith, draft);
+
+    // A nested sub-task of a parent that is not open gets the parent's state.
+    const inheritsState = parent !== null && parent.state !== 'open';
+    draft.state = inheritsState ? parent.state : this.#readState(fieldsWith, draft);
+    this.#add(draft);
+    if (parent !== null) this.#links.push([draft, parent]);
+
+    this.#readProse(fieldsWith, draft);
+    for (const [name, value] of fieldsWith('subtasks')) {
+      this.#addSubtasks(draft, name, value, depth);
+    }
+    return draft;
+  }
+
+  /** Reads a record's attributes, text, title and id. */
+  #readFields(fieldsWith: FieldsWith, line: number, parent: Draft | null): Fields {
     const fields: Fields = {};
     for (const [name, value] of fieldsWith('own')) {
       const key = normalizeFieldName(name) as Key;
@@ -134,31 +159,37 @@ export class RecordReader {
       }
       fields[key] = value;
     }
-    const [title, ...subtitles] = fieldsWith('title');
-    const url = fieldsWith('url').find(([, value]) => typeof value === 'string')?.[1] as
-      | string
-      | undefined;
-    const texts = [...subtitles, ...fieldsWith('text')];
+
+    const url = fieldsWith('url')
+      .map(([, value]) => value)
+      .find((value) => typeof value === 'string');
+    const texts = textFields(fieldsWith);
     fields.text = joinTextFields(texts, url);
-    fields.title = title?.[1] ?? (texts[0]?.[0] === 'text' ? undefined : firstLine(texts[0]?.[1]));
+
+    const [title] = fieldsWith('title');
+    const [textName, text] = texts[0] ?? [];
+    fields.title = title?.[1] ?? (textName === 'text' ? undefined : firstLine(text));
     if (title === undefined && fields.title !== undefined) {
       this.#diagnostics.note(line, 'no title; the first line of its description is used');
     }
-    const ids = fieldsWith('id').map(([, value]) => value);
-    fields.id = ids[0] ?? /\/(?:issues|pull)\/(\d+)$/.exec(url ?? '')?.[1];
+
+    const [id] = fieldsWith('id');
+    fields.id = id?.[1] ?? /\/(?:issues|pull)\/(\d+)$/.exec(url ?? '')?.[1];
     if (typeof fields.id === 'string') fields.id = fields.id.trim().replace(/^#(?=\d)/, '');
     // Task Master numbers sub-tasks from 1 within each task, so prefix the parent's id: sub-task 2
     // of task 5 becomes `5.2`.
-    const prefix = parent !== null && isScalar(parent.fields.id) ? `${parent.fields.id}.` : null;
-    if (prefix !== null && /^\d+$/.test(scalarText(fields.id))) {
-      fields.id = `${prefix}${scalarText(fields.id)}`;
+    const parentId = parent?.fields.id;
+    if (isScalar(parentId) && /^\d+$/.test(scalarText(fields.id))) {
+      fields.id = `${parentId}.${scalarText(fields.id)}`;
     }
+    return fields;
+  }
 
-    const draft = newDraft(line, fields);
-    for (const id of ids.slice(1)) draft.aliases.push(scalarText(id));
+  /** Reads a record's links to other tasks, and whether it is an epic. */
+  #readRelations(fieldsWith: FieldsWith, draft: Draft): void {
     for (const [, value] of fieldsWith('dependsOn')) this.#addDependencies(draft, value);
     for (const [, value] of fieldsWith('blocks')) {
-      for (const one of toReferences(value)) draft.blocks.push(one);
+      for (const reference of toReferences(value)) draft.blocks.push(reference);
     }
     for (const [, value] of fieldsWith('parent').slice(0, 1)) {
       this.#links.push([draft, referenceName(value)]);
@@ -169,40 +200,30 @@ export class RecordReader {
     if (fieldsWith('type').some(([, value]) => referenceName(value).toLowerCase() === 'epic')) {
       this.#epics.add(draft);
     }
-    // A nested sub-task of a parent that is not open gets the parent's state.
-    draft.state =
-      parent === null || parent.state === 'open'
-        ? this.#readState(fieldsWith, draft)
-        : parent.state;
-    this.#add(draft);
-    if (parent !== null) this.#links.push([draft, parent]);
+  }
 
-    const prose = [fields.title, fields.text]
-      .filter((value) => typeof value === 'string')
-      .join('\n');
+  /** Searches a draft's title and text for attributes and dependencies. */
+  #readProse(fieldsWith: FieldsWith, draft: Draft): void {
+    const { title, text } = draft.fields;
+    const prose = [title, text].filter((value) => typeof value === 'string').join('\n');
+
     // Anyone can open an issue, so attributes in its text are not applied: they could add a command
     // or waive a review.
-    if (
-      draft.state === 'open' &&
-      prose.split('\n').some((one) => one.includes('(') && mentionsAttribute(one))
-    ) {
+    const hasAttribute = (line: string): boolean => line.includes('(') && mentionsAttribute(line);
+    if (draft.state === 'open' && prose.split('\n').some(hasAttribute)) {
       this.#diagnostics.note(
-        line,
+        draft.line,
         'attributes within a title or description are not applied; give them as fields or columns',
       );
     }
-    // Search the prose for dependencies only if the record comes from a tracker, which shows in
-    // field names other than Skein's `text` and `id`.
-    if (
-      texts.some(([name]) => name !== 'text') ||
-      fieldsWith('id').some(([name]) => name !== 'id')
-    ) {
+
+    // A tracker's export shows in field names other than Skein's `text` and `id`.
+    const isFromTracker =
+      textFields(fieldsWith).some(([name]) => name !== 'text') ||
+      fieldsWith('id').some(([name]) => name !== 'id');
+    if (isFromTracker) {
       for (const reference of referencesIn(prose)) draft.dependsOn.push(reference);
     }
-    for (const [name, value] of fieldsWith('subtasks')) {
-      this.#addSubtasks(draft, name, value, depth);
-    }
-    return draft;
   }
 
   /** Records the name of an unused field or column, for the final note. */
@@ -212,38 +233,8 @@ export class RecordReader {
 
   /** Links sub-tasks to their parents, reports unused fields and returns the drafts. */
   finish(): Draft[] {
-    const byName = new Map<string, Draft>();
-    for (const draft of this.#drafts) {
-      for (const name of [scalarText(draft.fields.title), ...draft.aliases]) {
-        byName.set(name.toLowerCase(), draft);
-      }
-    }
-    for (const draft of this.#drafts) byName.set(scalarText(draft.fields.id).toLowerCase(), draft);
-    byName.delete('');
-    const find = (end: Draft | string): Draft | undefined =>
-      typeof end === 'string' ? byName.get(end.toLowerCase()) : end;
-    for (const [from, to] of this.#links) {
-      const child = find(from);
-      const parent = find(to);
-      if (child === undefined || parent === undefined || child.parent !== null) continue;
-      let depth = 0;
-      for (
-        let above: Draft | null = parent;
-        above !== null && depth < DEPTH_MAX;
-        above = above.parent
-      ) {
-        depth = above === child ? DEPTH_MAX : depth + 1;
-      }
-      if (depth >= DEPTH_MAX) {
-        this.#diagnostics.taskProblem(
-          child,
-          'parents form a cycle or too long a chain',
-          'remove one of them',
-        );
-      } else {
-        this.#linkToParent(child, parent);
-      }
-    }
+    this.#resolveLinks();
+
     const parents = new Set(this.#drafts.map((draft) => draft.parent));
     for (const epic of this.#epics) {
       if (epic.state !== 'open' || parents.has(epic)) continue;
@@ -252,6 +243,7 @@ export class RecordReader {
         'an epic without sub-tasks in this list is run as one task',
       );
     }
+
     const unused = [...this.#unused];
     const more = unused.length > UNUSED_SHOWN ? ` and ${unused.length - UNUSED_SHOWN} more` : '';
     if (unused.length > 0) {
@@ -261,6 +253,34 @@ export class RecordReader {
       );
     }
     return this.#drafts;
+  }
+
+  #resolveLinks(): void {
+    const byName = new Map<string, Draft>();
+    for (const draft of this.#drafts) {
+      for (const name of [scalarText(draft.fields.title), ...draft.aliases]) {
+        byName.set(name.toLowerCase(), draft);
+      }
+    }
+    for (const draft of this.#drafts) byName.set(scalarText(draft.fields.id).toLowerCase(), draft);
+    byName.delete('');
+
+    const find = (end: Draft | string): Draft | undefined =>
+      typeof end === 'string' ? byName.get(end.toLowerCase()) : end;
+    for (const [from, to] of this.#links) {
+      const child = find(from);
+      const parent = find(to);
+      if (child === undefined || parent === undefined || child.parent !== null) continue;
+      if (!canAdopt(parent, child)) {
+        this.#diagnostics.taskProblem(
+          child,
+          'parents form a cycle or too long a chain',
+          'remove one of them',
+        );
+      } else {
+        this.#linkToParent(child, parent);
+      }
+    }
   }
 
   #add(draft: Draft): Draft {
@@ -285,25 +305,28 @@ export class RecordReader {
   /** Groups the non-empty fields by meaning, in order of precedence. */
   #groupByMeaning(given: readonly Field[], line: number): Map<Meaning, Field[]> {
     const all = new Map<Meaning, Field[]>();
-    for (const field of given.toSorted(
-      ([a], [b]) => (fieldMeaning(a)?.rank ?? 0) - (fieldMeaning(b)?.rank ?? 0),
-    )) {
+    const rank = ([name]: Field): number => fieldMeaning(name)?.rank ?? 0;
+    for (const field of given.toSorted((a, b) => rank(a) - rank(b))) {
       const [name, value] = field;
       const meaning = fieldMeaning(name)?.meaning;
-      if (
+      const isRejected =
         meaning === undefined &&
-        (name === '__proto__' || resembles(normalizeFieldName(name), SPELL_CHECKED_KEYS))
-      ) {
+        (name === '__proto__' || resembles(normalizeFieldName(name), SPELL_CHECKED_KEYS));
+      if (isRejected) {
         this.#diagnostics.problem(line, `unknown key \`${clip(name)}\``, suggestion(name, KEYS));
-      } else if (value === null || value === '' || (Array.isArray(value) && value.length === 0)) {
         continue;
-      } else if (meaning === undefined) {
-        this.skip(name);
-      } else if (all.has(meaning)) {
-        all.get(meaning)!.push(field);
-      } else {
-        all.set(meaning, [field]);
       }
+
+      const isEmpty =
+        value === null || value === '' || (Array.isArray(value) && value.length === 0);
+      if (isEmpty) continue;
+      if (meaning === undefined) {
+        this.skip(name);
+        continue;
+      }
+      const group = all.get(meaning) ?? [];
+      group.push(field);
+      all.set(meaning, group);
     }
     return all;
   }
@@ -312,19 +335,16 @@ export class RecordReader {
    * Adds dependencies. Beads lists every kind of relation under `dependencies`, each with a type.
    */
   #addDependencies(draft: Draft, value: unknown): void {
-    for (const one of toList(value)) {
-      const type = isRecord(one)
-        ? (one['dependency_type'] ?? ('depends_on_id' in one ? one['type'] : null))
-        : null;
+    for (const link of toList(value)) {
+      const type = linkType(link) ?? 'blocks';
       if (type === 'parent-child') {
-        this.#links.push([draft, referenceName(one)]);
-      } else if (type === null || type === undefined || type === 'blocks' || type === 'waits-for') {
-        draft.dependsOn.push(toReference(one));
-      }
-      // Such a task runs only if the other one fails. Depending on something postponed leaves it
-      // out of the run.
-      else if (type === 'conditional-blocks') {
-        draft.dependsOn.push({ name: `a failure of ${referenceName(one)}`, state: 'postponed' });
+        this.#links.push([draft, referenceName(link)]);
+      } else if (type === 'blocks' || type === 'waits-for') {
+        draft.dependsOn.push(toReference(link));
+      } else if (type === 'conditional-blocks') {
+        // Such a task runs only if the other one fails. Depending on something postponed leaves it
+        // out of the run.
+        draft.dependsOn.push({ name: `a failure of ${referenceName(link)}`, state: 'postponed' });
       } else {
         this.#diagnostics.note(
           draft.line,
@@ -345,19 +365,21 @@ export class RecordReader {
     // In a table, the sub-tasks column is plain text, and only repeats what the sub-tasks' own rows
     // state.
     if (!Array.isArray(value)) return this.skip(name);
+
     const siblings: Draft[] = [];
-    for (const [i, one] of (value as unknown[]).entries()) {
+    for (const [i, entry] of (value as unknown[]).entries()) {
       if (this.isFull) return;
       const line = this.#entryLines.get(value)?.[i] ?? parent.line;
-      if (isRecord(one)) {
-        siblings.push(this.addFields(flattenFields(one), line, parent, depth + 1));
+      if (isRecord(entry)) {
+        siblings.push(this.addFields(flattenFields(entry), line, parent, depth + 1));
       } else {
-        const step = readMessage(scalarText(one).trim(), line, this.#diagnostics);
+        const step = readMessage(scalarText(entry).trim(), line, this.#diagnostics);
         step.state = parent.state;
         this.#links.push([this.#add(step), parent]);
       }
     }
     this.#renumber(parent, siblings);
+
     // A sub-task may name a sibling by its short number, so expand `2` to `5.2`.
     const ids = new Set(siblings.map((draft) => draft.fields.id));
     for (const { dependsOn } of siblings) {
@@ -375,14 +397,10 @@ export class RecordReader {
   #renumber(parent: Draft, siblings: readonly Draft[]): void {
     const prefix = `${scalarText(parent.fields.id)}.`;
     const id = scalarText(siblings[0]?.fields.id);
-    if (
-      siblings.length < 2 ||
-      !id.startsWith(prefix) ||
-      siblings.some(({ fields }) => fields.id !== id)
-    ) {
-      return;
-    }
-    siblings.forEach(({ fields }, i) => (fields.id = `${prefix}${i + 1}`));
+    const shareOneId = siblings.length > 1 && siblings.every(({ fields }) => fields.id === id);
+    if (!shareOneId || !id.startsWith(prefix)) return;
+
+    for (const [i, { fields }] of siblings.entries()) fields.id = `${prefix}${i + 1}`;
     if (parent.state === 'open') {
       this.#diagnostics.note(
         parent.line,
@@ -396,31 +414,49 @@ export class RecordReader {
    * cancelled. A task that is `blocked` without naming a blocker is postponed, which leaves it out
    * of the run.
    */
-  #readState(fieldsWith: (meaning: Meaning) => Field[], draft: Draft): State {
+  #readState(fieldsWith: FieldsWith, draft: Draft): State {
     const words = fieldsWith('status').map(([, value]) => referenceName(value));
     const named = words.map((word) => stateNamed(word, this.#statuses));
     const isSet = ([, value]: Field): boolean =>
       stateNamed(referenceName(value), this.#statuses) !== 'open' && referenceName(value) !== '0';
+
     if (named.includes('cancelled')) return 'cancelled';
     if (named.includes('done')) return 'done';
     if (fieldsWith('cancelledFlag').some(isSet)) return 'cancelled';
     // A reopened issue may keep the date on which it was closed.
     if (!named.includes('open') && fieldsWith('doneFlag').some(isSet)) return 'done';
+
     const hasBlockers = draft.dependsOn.length > 0 || draft.fields.needs !== undefined;
-    const waiting = named.findIndex(
-      (state) => state === 'postponed' || (state === 'blocked' && !hasBlockers),
+    const waiting = words.find(
+      (_, i) => named[i] === 'postponed' || (named[i] === 'blocked' && !hasBlockers),
     );
-    if (waiting >= 0) {
-      this.#diagnostics.note(draft.line, `status \`${clip(words[waiting]!)}\`; left out`);
+    if (waiting !== undefined) {
+      this.#diagnostics.note(draft.line, `status \`${clip(waiting)}\`; left out`);
       return 'postponed';
     }
+
     // Jira files a status such as "QA" under the category "In Progress", so a known category is not
     // enough.
-    if (named.includes(null)) {
-      reportUnknownStatus(draft, words[named.indexOf(null)]!, this.#diagnostics);
-    }
+    const unknown = words.find((_, i) => named[i] === null);
+    if (unknown !== undefined) reportUnknownStatus(draft, unknown, this.#diagnostics);
     return 'open';
   }
+}
+
+/** Whether `child` can go below `parent` without forming a cycle or too long a chain. */
+function canAdopt(parent: Draft, child: Draft): boolean {
+  let depth = 0;
+  for (let above: Draft | null = parent; above !== null; above = above.parent) {
+    depth++;
+    if (above === child || depth >= DEPTH_MAX) return false;
+  }
+  return true;
+}
+
+/** Returns the type that Beads gives a link, if it has one. */
+function linkType(link: unknown): unknown {
+  if (!isRecord(link)) return null;
+  return link['dependency_type'] ?? ('depends_on_id' in link ? link['type'] : null);
 }
 
 /**
@@ -428,11 +464,16 @@ export class RecordReader {
  * task files of the Ralph agent loop, `passes` means done.
  */
 function flattenFields(record: Record<string, unknown>): Field[] {
-  return Object.entries(record).flatMap(([name, value]): Field[] =>
-    name === 'fields' && isRecord(value)
-      ? Object.entries(value)
-      : [[name === 'passes' && typeof value === 'boolean' ? 'done' : name, value]],
-  );
+  return Object.entries(record).flatMap(([name, value]): Field[] => {
+    if (name === 'fields' && isRecord(value)) return Object.entries(value);
+    if (name === 'passes' && typeof value === 'boolean') return [['done', value]];
+    return [[name, value]];
+  });
+}
+
+/** Returns the fields of a task's text: all titles but the first, and the descriptions. */
+function textFields(fieldsWith: FieldsWith): Field[] {
+  return [...fieldsWith('title').slice(1), ...fieldsWith('text')];
 }
 
 /**
@@ -440,22 +481,27 @@ function flattenFields(record: Record<string, unknown>): Field[] {
  * labels.
  */
 function joinTextFields(texts: readonly Field[], url: string | undefined): unknown {
-  if (url === undefined && texts.length === 1 && texts[0]![0] === 'text') return texts[0]![1];
+  const [firstName, firstValue] = texts[0] ?? [];
+  if (url === undefined && texts.length === 1 && firstName === 'text') return firstValue;
+
   const sections = texts.map(([name, value], i) => {
-    const items =
-      Array.isArray(value) && value.every(isScalar)
-        ? value.map((one) => `- ${one}`).join('\n')
-        : null;
-    const text = (isScalar(value) ? String(value) : (items ?? JSON.stringify(value)))
-      .replace(/\r\n?/g, '\n')
-      .trim();
+    const text = formatValue(value).replace(/\r\n?/g, '\n').trim();
     const label = name
       .replace(/([a-z])([A-Z])/g, '$1 $2')
       .replaceAll('_', ' ')
       .toLowerCase();
     return i === 0 ? text : `${label.charAt(0).toUpperCase()}${label.slice(1)}:\n${text}`;
   });
-  return [...sections, ...(url === undefined ? [] : [url])].join('\n\n');
+  if (url !== undefined) sections.push(url);
+  return sections.join('\n\n');
+}
+
+function formatValue(value: unknown): string {
+  if (isScalar(value)) return String(value);
+  if (Array.isArray(value) && value.every(isScalar)) {
+    return value.map((item) => `- ${item}`).join('\n');
+  }
+  return JSON.stringify(value);
 }
 
 function firstLine(value: unknown): string | undefined {
@@ -488,21 +534,19 @@ function referenceName(value: unknown): string {
 
 function toList(value: unknown): unknown[] {
   if (typeof value === 'string') {
-    const names = value.split(/[,;\n]/).flatMap((one) => splitIds(one));
-    return names.filter((one) => !/^\s*(?:none|n\/a|[-–—])?\s*$/i.test(one));
+    const names = value.split(/[,;\n]/).flatMap(splitIds);
+    return names.filter((name) => !/^\s*(?:none|n\/a|[-–—])?\s*$/i.test(name));
   }
   const list = isRecord(value) && 'nodes' in value ? value['nodes'] : value;
   return Array.isArray(list) ? list : [list];
 }
 
 function toReference(value: unknown): Reference {
-  const state = isRecord(value)
-    ? stateNamed(referenceName(value['state'] ?? value['status']))
-    : null;
-  return {
-    name: referenceName(value),
-    ...(state === null ? {} : { state: state === 'blocked' ? 'open' : state }),
-  };
+  const name = referenceName(value);
+  if (!isRecord(value)) return { name };
+  const state = stateNamed(referenceName(value['state'] ?? value['status']));
+  if (state === null) return { name };
+  return { name, state: state === 'blocked' ? 'open' : state };
 }
 
 function toReferences(value: unknown): Reference[] {

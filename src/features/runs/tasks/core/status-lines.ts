@@ -38,14 +38,15 @@ export function sectionStatus(
     const text = lines[line - 1]!.slice(0, 300);
     const isSubheading = text.startsWith(`${'#'.repeat(level + 1)} `);
     if (code.has(line) || (line - start > LINES_BELOW_MAX && !isSubheading)) continue;
-    let value = STATUS_HEADING.test(text)
-      ? valueBelow(lines.slice(line, Math.min(end, line + 10)))
-      : STATUS_LINE.exec(text)?.[1];
+
+    let value = STATUS_LINE.exec(text)?.[1];
+    if (STATUS_HEADING.test(text)) value = valueBelow(lines.slice(line, Math.min(end, line + 10)));
     // In the header row of a table, the next cell is another column's name.
     const [nextLine = '', ...rows] = lines.slice(line, line + 3); // `line` counts from 1
     if (TABLE_DELIMITER.test(nextLine) && stateNamed(statusName(value ?? '')) === null) {
       value = valueInTable(text, rows);
     }
+
     const name = statusName(value ?? '');
     if (name !== '') return { name, line };
   }
@@ -58,7 +59,9 @@ export function documentStatus(
   before: number = outline.lines.length + 1,
 ): Status | null {
   const [first] = outline.blocks;
-  const line = first?.kind === 'heading' && first.level === 1 ? first.line : (first?.line ?? 1) - 1;
+  const hasTitle = first?.kind === 'heading' && first.level === 1;
+  const firstLine = first?.line ?? 1;
+  const line = hasTitle ? firstLine : firstLine - 1;
   return sectionStatus(outline, { line, end: before - 1, level: 1 });
 }
 
@@ -71,8 +74,11 @@ export function applyStatus(
 ): void {
   const named = stateNamed(name, statuses);
   if (named === null) return reportUnknownStatus(draft, name, diagnostics);
+
   const hasBlockers = draft.dependsOn.length > 0 || draft.fields.needs !== undefined;
-  draft.state = named !== 'blocked' ? named : hasBlockers ? 'open' : 'postponed';
+  if (named === 'blocked') draft.state = hasBlockers ? 'open' : 'postponed';
+  else draft.state = named;
+
   if (draft.state === 'done' || draft.state === 'postponed') {
     diagnostics.note(
       line,
@@ -92,32 +98,34 @@ export function applyDocumentStatus(
   options: ReadOptions,
   diagnostics: Diagnostics,
 ): void {
-  const headings = outline.blocks.filter(({ kind }) => kind === 'heading');
-  const firstPart = outline.blocks.find(
-    (block, i) => i > 0 && block.kind === 'heading' && !/status/i.test(block.title),
-  );
-  const firstTask = drafts.find(
-    ({ fields }) =>
-      !/status/i.test(String(fields.title)) && stateNamed(String(fields.title)) === null,
-  );
-  const inFrontMatter = /^status:[ \t]*(\S.*)/m.exec(outline.frontMatter)?.[1];
-  const before = Math.min(
-    firstPart?.line ?? Infinity,
-    firstTask?.line ?? Infinity,
-    outline.lines.length + 1,
-  );
   const status =
-    inFrontMatter === undefined
-      ? documentStatus(outline, before)
-      : { name: statusName(inFrontMatter), line: 1 };
+    frontMatterStatus(outline) ?? documentStatus(outline, preambleEnd(outline, drafts));
   if (status === null) return;
 
+  const title = outline.blocks.find(({ kind }) => kind === 'heading')?.title ?? '';
   const isAboutWriting =
     stateNamed(status.name, options.statuses) === null || /^draft/i.test(status.name);
-  if (isAboutWriting && !isStory(headings[0]?.title ?? '')) return;
+  if (isAboutWriting && !isStory(title)) return;
   for (const draft of drafts) {
     if (draft.state === 'open') applyStatus(draft, status, options, diagnostics);
   }
+}
+
+function frontMatterStatus({ frontMatter }: Outline): Status | null {
+  const value = /^status:[ \t]*(\S.*)/m.exec(frontMatter)?.[1];
+  return value === undefined ? null : { name: statusName(value), line: 1 };
+}
+
+/** Returns the line of the first section or task that is not about the document's status. */
+function preambleEnd({ blocks, lines }: Outline, drafts: readonly Draft[]): number {
+  const firstPart = blocks.find(
+    (block, i) => i > 0 && block.kind === 'heading' && !/status/i.test(block.title),
+  );
+  const firstTask = drafts.find(({ fields }) => {
+    const title = String(fields.title);
+    return !/status/i.test(title) && stateNamed(title) === null;
+  });
+  return Math.min(firstPart?.line ?? Infinity, firstTask?.line ?? Infinity, lines.length + 1);
 }
 
 /**
@@ -142,10 +150,13 @@ function valueBelow(lines: readonly string[]): string | undefined {
   const texts = (end < 0 ? lines : lines.slice(0, end))
     .map((line) => line.slice(0, 300))
     .filter((line) => !/^[\s=-]*$/.test(line));
-  if (/^\s*[-*+] \[.\]/.test(texts[0] ?? '')) {
+  const [first] = texts;
+  if (first === undefined) return undefined;
+
+  if (/^\s*[-*+] \[.\]/.test(first)) {
     return texts.flatMap((line) => /\[x\](.*)/i.exec(line)?.[1] ?? []).at(-1);
   }
-  return STATUS_LINE.exec(texts[0] ?? '')?.[1] ?? texts[0];
+  return STATUS_LINE.exec(first)?.[1] ?? first;
 }
 
 /** Strips markup, symbols and remarks. A check mark alone means done. */

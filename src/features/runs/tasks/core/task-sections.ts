@@ -52,11 +52,11 @@ export function isStory(title: string): boolean {
 
 /** Returns the checkbox items among these blocks, at any depth. */
 export function boxesIn(blocks: readonly Block[]): Block[] {
-  return blocks.flatMap((block) =>
-    block.kind !== 'item'
-      ? []
-      : [...(parseMarkers(block.title).box === null ? [] : [block]), ...boxesIn(block.children)],
-  );
+  return blocks.flatMap((block) => {
+    if (block.kind !== 'item') return [];
+    const nested = boxesIn(block.children);
+    return parseMarkers(block.title).box === null ? nested : [block, ...nested];
+  });
 }
 
 /**
@@ -81,10 +81,8 @@ export function labelledSections(blocks: readonly Block[]): Section[] {
   const stories = findSections(blocks, (heading) => isStory(heading.title) || isTask(heading));
   if (stories.filter(({ heading }) => isStory(heading.title)).length > 1) return stories;
 
-  const tasks = findSections(
-    blocks,
-    (heading) => isTaskHeading(heading) && !/^step/i.test(taskLabel(heading)!),
-  );
+  const isStep = (heading: Block): boolean => /^step/i.test(taskLabel(heading) ?? '');
+  const tasks = findSections(blocks, (heading) => isTaskHeading(heading) && !isStep(heading));
   const hasSteps = tasks.some((section) => boxesIn(section.blocks).length > 0);
   return hasSteps ? tasks : findSections(blocks, isTaskHeading);
 }
@@ -98,21 +96,20 @@ export function namedSections(blocks: readonly Block[]): Section[] {
   const isName = (title: string): boolean =>
     title !== '' && sectionKind(title) === null && !CRITERIA.test(title);
   const named = blocks.filter(({ kind, title }) => kind === 'heading' && isName(title));
+
   const next = new Map(blocks.map((block, i) => [block, blocks[i + 1]]));
   const at = (level: number): Block[] => named.filter((heading) => heading.level === level);
   const hasTasks = (level: number): boolean => {
     const below = at(level + 1).map(({ title }) => title.toLowerCase());
     // Repeated subheadings, such as "Description" in every task.
     const isTemplate = new Set(below).size < below.length;
-    return (
-      at(level).length > 1 &&
-      (isTemplate || at(level).some((heading) => (next.get(heading)?.level ?? 0) <= level))
-    );
+    const onlyGroups = at(level).every((heading) => (next.get(heading)?.level ?? 0) > level);
+    return at(level).length > 1 && (isTemplate || !onlyGroups);
   };
 
   const levels = [1, 2, 3, 4, 5, 6];
   const level =
-    levels.find((each) => at(each).some(isMarkedHeading)) ??
+    levels.find((candidate) => at(candidate).some(isMarkedHeading)) ??
     levels.find(hasTasks) ??
     named.at(-1)?.level ??
     0;
@@ -137,7 +134,8 @@ export function findSections(
     } else if (block.kind !== 'heading' || !isChosen(block)) {
       open = null;
     } else {
-      sections.push((open = { heading: block, blocks: [] }));
+      open = { heading: block, blocks: [] };
+      sections.push(open);
     }
   }
   return sections;
@@ -152,8 +150,8 @@ export function boxRoles({ blocks, lines }: Outline): Map<Block, BoxRole> {
   const above: Block[] = [];
   const isBoundary = ({ level, title }: Block): boolean =>
     level === 1 || (phaseIn(title) !== null && !CRITERIA.test(title));
-  const isLabel = (text: string): boolean => /^\W{0,4}\w[^.!?]{0,50}(?::[*_]*|\*\*)\s*$/.test(text);
   let label = '';
+
   for (const block of blocks) {
     if (block.kind === 'heading') {
       while ((above.at(-1)?.level ?? 0) >= block.level) above.pop();
@@ -165,17 +163,22 @@ export function boxRoles({ blocks, lines }: Outline): Map<Block, BoxRole> {
       const headings = above
         .slice(above.findLastIndex(isBoundary) + 1)
         .map(({ title }) => title.slice(0, 200));
-      const parent = parseMarkers(block.title).box === null ? block.title.slice(0, 100) : '';
-      const titles = [
-        ...headings,
-        ...[label, parent].filter((text) => isLabel(text) || CRITERIA.test(text)),
-      ];
-      if (boxesIn([block]).some(isExplicitTask)) roles.set(block, 'work');
-      else if (titles.some((title) => CRITERIA.test(title))) roles.set(block, 'criteria');
-      else roles.set(block, titles.some((title) => REVIEW_SECTION.test(title)) ? 'review' : 'work');
+      roles.set(block, boxRole(block, headings, label));
     }
   }
   return roles;
+}
+
+/** `label` is the last line of text above the item. */
+function boxRole(item: Block, headings: readonly string[], label: string): BoxRole {
+  if (boxesIn([item]).some(isExplicitTask)) return 'work';
+
+  const isLabel = (text: string): boolean => /^\W{0,4}\w[^.!?]{0,50}(?::[*_]*|\*\*)\s*$/.test(text);
+  const parent = parseMarkers(item.title).box === null ? item.title.slice(0, 100) : '';
+  const labels = [label, parent].filter((text) => isLabel(text) || CRITERIA.test(text));
+  const titles = [...headings, ...labels];
+  if (titles.some((title) => CRITERIA.test(title))) return 'criteria';
+  return titles.some((title) => REVIEW_SECTION.test(title)) ? 'review' : 'work';
 }
 
 /**
@@ -195,6 +198,7 @@ export function sectionItems(
   const inSections = new Set(sections.flatMap((section) => section.blocks));
   const first = blocks.findIndex((block) => items.has(block) || ownTasks.has(block));
   const ancestors = enclosingHeadings(blocks, first);
+
   for (const { heading } of sections.filter((section) => boxesIn(section.blocks).length > 0)) {
     diagnostics.note(
       heading.line,
@@ -218,10 +222,10 @@ export function sectionItems(
       );
       return [];
     }
+
     // Sections above the first task, such as "Architecture", become the context of every task.
-    return i < first && !ancestors.has(block)
-      ? { ...block, kind: 'text', level: 0 }
-      : (items.get(block) ?? block);
+    if (i < first && !ancestors.has(block)) return { ...block, kind: 'text', level: 0 };
+    return items.get(block) ?? block;
   });
 }
 
@@ -231,19 +235,17 @@ export function sectionItems(
  */
 function sectionToItem({ heading, blocks }: Section, isChecklist: boolean): Block {
   const marks = parseMarkers(heading.title);
-  const named = stateNamed(
-    /(?:[([]| [-–—] )(\w{4,12})[)\]]?\W{0,4}$/.exec(heading.title.slice(-40))?.[1] ?? '',
-  );
+  const suffix = /(?:[([]| [-–—] )(\w{4,12})[)\]]?\W{0,4}$/.exec(heading.title.slice(-40))?.[1];
+  const named = stateNamed(suffix ?? '');
   const steps = boxesIn(blocks).map(({ title }) => parseMarkers(title).state);
   const isTicked =
     marks.box === null &&
     steps.includes('done') &&
     steps.every((step) => step === 'done' || step === 'cancelled');
   const isDone = isTicked || (marks.state === 'open' && named === 'done');
-  const title =
-    isChecklist || isDone
-      ? `[${BOXES[isDone ? 'done' : marks.state]}] ${marks.title}`
-      : heading.title;
+
+  const box = BOXES[isDone ? 'done' : marks.state];
+  const title = isChecklist || isDone ? `[${box}] ${marks.title}` : heading.title;
   return { ...heading, kind: 'item', title, end: blocks.at(-1)?.end ?? heading.end, children: [] };
 }
 

@@ -64,26 +64,14 @@ function readFields(
   const { line, fields } = draft;
   const name = `task \`${id}\``;
   const title = readTextField(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();
-  let text = readTextField(fields.text, 'text', line, diagnostics);
+  const ownText = readTextField(fields.text, 'text', line, diagnostics);
   if (title === '') {
     diagnostics.problem(line, `${name} has no title`, 'describe the task in `title`');
   }
 
   // A title that is too long is shortened below, so its full version goes at the start of the text.
   const overlongTitle = title.length > TITLE_MAX ? title : '';
-  // The context is the headings and the introduction that stand above the task in the task list.
-  let context = withoutControls(draft.context);
-  if (context !== '' && overlongTitle.length + context.length + text.length + 4 > TEXT_MAX) {
-    diagnostics.note(line, 'its text is too long to add the headings and introduction above it');
-    context = '';
-  }
-  // The first `lead` characters of the text are the rest of the title's paragraph, so the context
-  // is inserted after them.
-  const lead = context === '' ? 0 : (draft.leadLength ?? 0);
-  const rest = lead === 0 ? text : text.slice(lead).replace(/^\n+/, '');
-  text = [overlongTitle, text.slice(0, lead), context, rest]
-    .filter((part) => part !== '')
-    .join('\n\n');
+  const text = withContext(ownText, overlongTitle, draft, diagnostics);
   if (text.length > TEXT_MAX) {
     diagnostics.problem(
       line,
@@ -92,19 +80,7 @@ function readFields(
     );
   }
 
-  const claims = readListField(fields.claims, 'claims', line, diagnostics).map((claim) =>
-    claimFromTop(claim, claimsFrom),
-  );
-  for (const claim of claims) {
-    const glob = compileGlob(claim);
-    const todo = `write paths relative to ${claimsFrom || 'the repository root'}, such as src/parser/**`;
-    if (!glob.ok) {
-      diagnostics.problem(line, `the claim \`${clip(claim)}\` ${glob.why}`, todo);
-    } else if (/[*/]\S*\s+\S*[*/]|;/.test(claim)) {
-      diagnostics.note(line, `\`${clip(claim)}\` is one claim; separate several with commas`);
-    }
-  }
-
+  const claims = readClaims(fields.claims, claimsFrom, line, diagnostics);
   if (fields.given !== undefined && typeof fields.given !== 'boolean') {
     diagnostics.problem(line, `\`given\` of ${name} is neither true nor false`, 'leave it out');
   }
@@ -114,7 +90,7 @@ function readFields(
   const allow = readAllowField(fields.allow, line, diagnostics);
   const capabilities = readCapabilities(fields.capabilities, line, diagnostics);
 
-  return {
+  const spec: work.TaskSpec = {
     id,
     title: overlongTitle === '' ? title : `${title.slice(0, TITLE_MAX - 3)}...`,
     text,
@@ -131,11 +107,61 @@ function readFields(
     ...work.WITHOUT_GOAL,
     // The check that the task must improve. Task lists call this field `repairs`.
     mends: readNameField(fields.repairs, 'repairs', line, diagnostics),
-    ...(allow.length === 0 ? {} : { allow }),
-    ...(capabilities.length === 0 ? {} : { capabilities }),
-    ...(directory === '' ? {} : { directory }),
-    ...(draft.plan === undefined ? {} : { plan: withoutControls(draft.plan) }),
   };
+  if (allow.length > 0) spec.allow = allow;
+  if (capabilities.length > 0) spec.capabilities = capabilities;
+  if (directory !== '') spec.directory = directory;
+  if (draft.plan !== undefined) spec.plan = withoutControls(draft.plan);
+  return spec;
+}
+
+/**
+ * Adds a draft's context to its text, if both fit. The context is the headings and the introduction
+ * that stand above the task in the task list.
+ */
+function withContext(
+  text: string,
+  overlongTitle: string,
+  draft: Draft,
+  diagnostics: Diagnostics,
+): string {
+  let context = withoutControls(draft.context);
+  if (context !== '' && overlongTitle.length + context.length + text.length + 4 > TEXT_MAX) {
+    diagnostics.note(
+      draft.line,
+      'its text is too long to add the headings and introduction above it',
+    );
+    context = '';
+  }
+
+  // The first `lead` characters of the text are the rest of the title's paragraph, so the context
+  // is inserted after them.
+  const lead = context === '' ? 0 : (draft.leadLength ?? 0);
+  const rest = lead === 0 ? text : text.slice(lead).replace(/^\n+/, '');
+  return [overlongTitle, text.slice(0, lead), context, rest]
+    .filter((part) => part !== '')
+    .join('\n\n');
+}
+
+function readClaims(
+  value: unknown,
+  claimsFrom: string,
+  line: number,
+  diagnostics: Diagnostics,
+): string[] {
+  const claims = readListField(value, 'claims', line, diagnostics).map((claim) =>
+    claimFromTop(claim, claimsFrom),
+  );
+  for (const claim of claims) {
+    const glob = compileGlob(claim);
+    const todo = `write paths relative to ${claimsFrom || 'the repository root'}, such as src/parser/**`;
+    if (!glob.ok) {
+      diagnostics.problem(line, `the claim \`${clip(claim)}\` ${glob.why}`, todo);
+    } else if (/[*/]\S*\s+\S*[*/]|;/.test(claim)) {
+      diagnostics.note(line, `\`${clip(claim)}\` is one claim; separate several with commas`);
+    }
+  }
+  return claims;
 }
 
 /** Reads a single value or a list. Except for `checks`, a string is also split at commas. */
@@ -147,12 +173,9 @@ export function readListField(
 ): string[] {
   if (value === undefined || value === null) return [];
   const [countMax, lengthMax] = LIST_BOUNDS[key];
-  const raw =
-    typeof value === 'string' && key !== 'checks'
-      ? splitAtCommas(value)
-      : Array.isArray(value)
-        ? (value as unknown[])
-        : [value];
+  let raw: unknown[] = [value];
+  if (Array.isArray(value)) raw = value;
+  else if (typeof value === 'string' && key !== 'checks') raw = splitAtCommas(value);
   if (raw.length > countMax) {
     diagnostics.problem(
       line,
@@ -161,9 +184,10 @@ export function readListField(
     );
     return [];
   }
+
   const found: string[] = [];
-  for (const one of raw) {
-    const entry = typeof one === 'number' ? String(one) : one;
+  for (const item of raw) {
+    const entry = typeof item === 'number' ? String(item) : item;
     if (typeof entry !== 'string') {
       diagnostics.problem(
         line,
@@ -187,11 +211,8 @@ function readTextField(value: unknown, key: Key, line: number, diagnostics: Diag
   if (value === undefined || value === null) return '';
   if (typeof value === 'string') return withoutControls(value);
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);
-  diagnostics.problem(
-    line,
-    `\`${key}\` is ${Array.isArray(value) ? 'a list' : 'not text'}`,
-    'write a string',
-  );
+  const found = Array.isArray(value) ? 'a list' : 'not text';
+  diagnostics.problem(line, `\`${key}\` is ${found}`, 'write a string');
   return '';
 }
 
@@ -203,7 +224,8 @@ function readNameField(
 ): string | null {
   const name = unquote(readTextField(value, key, line, diagnostics));
   if (name.length > NAME_MAX) {
-    const remedy = `use the name of ${key === 'agent' ? 'an agent' : 'a check'} of this run`;
+    const named = key === 'agent' ? 'an agent' : 'a check';
+    const remedy = `use the name of ${named} of this run`;
     diagnostics.problem(
       line,
       `\`${key}\` has ${name.length} characters, at most ${NAME_MAX}`,
@@ -217,7 +239,7 @@ function readNameField(
 function readAllowField(value: unknown, line: number, diagnostics: Diagnostics): ReviewKind[] {
   const kinds = new Set<ReviewKind>();
   for (const word of readListField(value, 'allow', line, diagnostics)) {
-    const kind = REVIEW_KINDS.find((one) => one === word.toLowerCase());
+    const kind = REVIEW_KINDS.find((known) => known === word.toLowerCase());
     if (kind !== undefined) {
       kinds.add(kind);
     } else {
@@ -232,12 +254,10 @@ function readAllowField(value: unknown, line: number, diagnostics: Diagnostics):
 }
 
 function readCapabilities(value: unknown, line: number, diagnostics: Diagnostics): string[] {
-  const names = [
-    ...new Set(
-      readListField(value, 'capabilities', line, diagnostics).map((word) => word.toLowerCase()),
-    ),
-  ];
-  for (const name of names.filter((one) => !CAPABILITY.test(one))) {
+  const words = readListField(value, 'capabilities', line, diagnostics);
+  const names = [...new Set(words.map((word) => word.toLowerCase()))];
+  for (const name of names) {
+    if (CAPABILITY.test(name)) continue;
     diagnostics.problem(
       line,
       `\`${clip(name)}\` is not a valid capability`,
@@ -256,25 +276,10 @@ const unitMs: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 
-/**
- * Parses a duration such as `90s`, `5m` or `1h30m` into milliseconds. A numeric value in YAML or
- * JSON is taken as milliseconds.
- */
+/** Reads an estimate in milliseconds. A numeric value in YAML or JSON is taken as milliseconds. */
 function readEstimate(value: unknown, line: number, diagnostics: Diagnostics): number {
   if (value === undefined || value === null || value === '') return 0;
-  let total = 0;
-  if (typeof value === 'number') {
-    total = value;
-  } else {
-    const text = typeof value === 'string' ? value.toLowerCase().replace(/\s+/g, '') : '';
-    if (!/^(\d{1,9}(ms|s|min|m|h|d)){1,5}$/.test(text)) {
-      total = Number.NaN;
-    } else {
-      for (const [, count, unit] of text.matchAll(/(\d+)(ms|s|min|m|h|d)/g)) {
-        total += Number(count) * unitMs[unit!]!;
-      }
-    }
-  }
+  const total = typeof value === 'number' ? value : parseDuration(value);
   if (Number.isSafeInteger(total) && total >= 0 && total <= ESTIMATE_MAX) return total;
   diagnostics.problem(
     line,
@@ -282,4 +287,17 @@ function readEstimate(value: unknown, line: number, diagnostics: Diagnostics): n
     'write a duration such as 90s, 5m or 1h30m, at most 30d',
   );
   return 0;
+}
+
+/** Parses a duration such as `90s`, `5m` or `1h30m` into milliseconds, or returns NaN. */
+function parseDuration(value: unknown): number {
+  if (typeof value !== 'string') return Number.NaN;
+  const text = value.toLowerCase().replace(/\s+/g, '');
+  if (!/^(\d{1,9}(ms|s|min|m|h|d)){1,5}$/.test(text)) return Number.NaN;
+
+  let total = 0;
+  for (const [, count, unit = ''] of text.matchAll(/(\d+)(ms|s|min|m|h|d)/g)) {
+    total += Number(count) * unitMs[unit]!;
+  }
+  return total;
 }

@@ -28,20 +28,22 @@ export function yamlSizeProblem(text: string): TaskProblem | null {
       todo: 'flatten it',
     };
   }
+
   const split = 'split the file into several runs';
-  const values = lines.reduce(
-    (sum, line) =>
-      sum + (/^[\s-]*(?:[\w-]+:\s+)?[[{]/.test(line.slice(0, 200)) ? line.split(',').length : 1),
-    0,
-  );
   // A task is "open" if it is not marked as finished. Only open tasks count towards `TASKS_MAX`.
   const excessLine = lines.length > TASKS_MAX ? excessTask(text, lines) : null;
   if (excessLine !== null) {
     return { line: excessLine, what: `more than ${TASKS_MAX} tasks`, todo: split };
   }
-  return values > VALUES_MAX
-    ? { line: 0, what: `the file has more than ${VALUES_MAX} lines and values`, todo: split }
-    : null;
+
+  const values = lines.reduce((sum, line) => sum + countValues(line), 0);
+  if (values <= VALUES_MAX) return null;
+  return { line: 0, what: `the file has more than ${VALUES_MAX} lines and values`, todo: split };
+}
+
+function countValues(line: string): number {
+  const isInlineCollection = /^[\s-]*(?:[\w-]+:\s+)?[[{]/.test(line.slice(0, 200));
+  return isInlineCollection ? line.split(',').length : 1;
 }
 
 /**
@@ -56,19 +58,24 @@ function excessTask(text: string, lines: readonly string[]): number | null {
     text.slice(0, 10_000),
   )?.[1];
   if (marker === undefined || lines.filter((line) => /^\w/.test(line)).length > 1) return null;
-  const entries = lines.flatMap((line, i) => (line.startsWith(marker) ? i + 1 : []));
-  // Whether a line may mark its task as finished. That is so for a status field whose value is not
-  // "open". It is also so for an inline map, an alias or a merge key, which could hide such a
-  // field.
-  const mayMarkFinished = (line: string): boolean => {
-    const [, key = '', value = ''] =
-      /^[ -]{0,40}["']?([\w -]{1,40})["']?:(.{0,40})/.exec(line) ?? [];
-    const isState = key === 'passes' || /^status$|Flag$/.test(fieldMeaning(key)?.meaning ?? '');
-    return (isState && stateNamed(value) !== 'open') || /^[ -]{1,40}(?:[{*]|<<)/.test(line);
-  };
-  const maybeFinished = entries.length > TASKS_MAX ? lines.filter(mayMarkFinished).length : 0;
-  if (entries.length - maybeFinished <= TASKS_MAX) return null;
-  return maybeFinished === 0 ? entries[TASKS_MAX]! : 0;
+
+  const entryLines = lines.flatMap((line, i) => (line.startsWith(marker) ? i + 1 : []));
+  const firstExcess = entryLines[TASKS_MAX];
+  if (firstExcess === undefined) return null;
+
+  const maybeFinished = lines.filter(mayMarkFinished).length;
+  if (entryLines.length - maybeFinished <= TASKS_MAX) return null;
+  return maybeFinished === 0 ? firstExcess : 0;
+}
+
+/**
+ * Whether a line may mark its task as finished. That is so for a status field whose value is not
+ * "open". It is also so for an inline map, an alias or a merge key, which could hide such a field.
+ */
+function mayMarkFinished(line: string): boolean {
+  const [, key = '', value = ''] = /^[ -]{0,40}["']?([\w -]{1,40})["']?:(.{0,40})/.exec(line) ?? [];
+  const isState = key === 'passes' || /^status$|Flag$/.test(fieldMeaning(key)?.meaning ?? '');
+  return (isState && stateNamed(value) !== 'open') || /^[ -]{1,40}(?:[{*]|<<)/.test(line);
 }
 
 /**
@@ -83,7 +90,8 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
     todo,
   });
   const lineWith = (pattern: RegExp): number =>
-    lines.slice(0, line + 1).findIndex((one) => pattern.test(one)) + 1;
+    lines.slice(0, line + 1).findIndex((candidate) => pattern.test(candidate)) + 1;
+
   const fence = lineWith(/^```/);
   if (fence > 0) {
     return problem(
@@ -100,7 +108,9 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
       'replace it with an ordinary space',
     );
   }
-  if (code === 'TAB_AS_INDENT' || /^ *\t/.test(lines[line - 1] ?? '')) {
+
+  const lineText = lines[line - 1] ?? '';
+  if (code === 'TAB_AS_INDENT' || /^ *\t/.test(lineText)) {
     return problem(line, 'the line is indented with a tab', 'indent with spaces');
   }
   if (code === 'MULTIPLE_DOCS') {
@@ -110,7 +120,7 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
       'remove the `---` line, so that the file is one list',
     );
   }
-  if (code === 'BLOCK_AS_IMPLICIT_KEY' && /:\s.*:(?:\s|$)/.test(lines[line - 1] ?? '')) {
+  if (code === 'BLOCK_AS_IMPLICIT_KEY' && /:\s.*:(?:\s|$)/.test(lineText)) {
     return problem(line, 'a value contains a colon', 'put the value in quotes');
   }
   if (code === 'BAD_SCALAR_START') {
@@ -120,22 +130,21 @@ export function yamlError(text: string, { code, message }: YAMLError, line: numb
       'put the value in quotes',
     );
   }
-  // For an unclosed quote, search backwards for the line that opens it.
-  const quote = /closing .?quote/.test(message)
-    ? lines
-        .slice(0, line)
-        .findLastIndex(
-          (one) =>
-            /(?:^|[:,[-]) *(?:"[^"]*|'[^']*)$/.test(one.slice(0, 2000)) &&
-            /^[^"']*(?:"[^"]*|'[^']*)$/.test(one),
-        ) + 1
-    : 0;
-  if (quote > 0) return problem(quote, 'a quote is never closed', 'close it');
+
+  if (/closing .?quote/.test(message)) {
+    const opening = lines.slice(0, line).findLastIndex(leavesQuoteOpen) + 1;
+    if (opening > 0) return problem(opening, 'a quote is never closed', 'close it');
+  }
   return problem(
     line,
     clip(message),
     'fix the indentation or syntax on that line or the one above',
   );
+}
+
+function leavesQuoteOpen(line: string): boolean {
+  const startsQuotedValue = /(?:^|[:,[-]) *(?:"[^"]*|'[^']*)$/.test(line.slice(0, 2000));
+  return startsQuotedValue && /^[^"']*(?:"[^"]*|'[^']*)$/.test(line);
 }
 
 /**
@@ -146,14 +155,17 @@ function deepFlowLine(text: string): number {
   let depth = 0;
   let deepest = 0;
   for (const [char] of text.matchAll(/[[\]{}]/g)) {
-    deepest = Math.max(deepest, (depth = Math.max(0, depth + ('[{'.includes(char) ? 1 : -1))));
+    depth = '[{'.includes(char) ? depth + 1 : Math.max(0, depth - 1);
+    deepest = Math.max(deepest, depth);
   }
   if (deepest <= NESTING_MAX) return 0;
+
   // The brackets may be inside text, so confirm with the lexer.
   let line = 1;
   depth = 0;
   for (const token of new Lexer().lex(text)) {
-    if ((token === '[' || token === '{') && ++depth > NESTING_MAX) return line;
+    if (token === '[' || token === '{') depth++;
+    if (depth > NESTING_MAX) return line;
     if (token === ']' || token === '}') depth--;
     line += token.split('\n').length - 1;
   }
