@@ -85,30 +85,27 @@ export interface RunningUsage {
   readonly isEstimate?: true;
 }
 
-export function runningUsage(
-  { run }: RunView,
-  { state, metered, attempts }: work.TaskRecord,
-): RunningUsage | null {
-  const last = attempts.at(-1);
-  const { agents, reviewer } = run.spec;
-  const isAgent =
-    state === 'working' &&
-    last?.cost === null &&
-    last.editedBy === undefined &&
-    last.automatic === undefined;
-  const agent = isAgent
-    ? agents.find(({ name }) => name === last.agent)
-    : state === 'vetting' && metered
-      ? reviewer
-      : undefined;
+export function runningUsage({ run }: RunView, task: work.TaskRecord): RunningUsage | null {
+  const agent = runningAgent(run.spec, task);
   if (agent === undefined) return null;
+
+  const { metered } = task;
   const cost = metered?.cost ?? agent.attemptPrice;
-  return {
-    agent: agent.name,
-    cost,
-    tokens: metered?.tokens ?? 0,
-    ...(metered?.isEstimate && { isEstimate: true }),
-  };
+  const usage = { agent: agent.name, cost, tokens: metered?.tokens ?? 0 };
+  return metered?.isEstimate ? { ...usage, isEstimate: true } : usage;
+}
+
+/** The agent or reviewer that is working on a task. */
+function runningAgent(
+  { agents, reviewer }: work.RunRecord['spec'],
+  { state, metered, attempts }: work.TaskRecord,
+): work.AgentSpec | undefined {
+  if (state === 'vetting' && metered) return reviewer;
+
+  const last = attempts.at(-1);
+  if (state !== 'working' || last?.cost !== null) return undefined;
+  const isByAgent = last.editedBy === undefined && last.automatic === undefined;
+  return isByAgent ? agents.find(({ name }) => name === last.agent) : undefined;
 }
 
 /**
@@ -118,13 +115,12 @@ export function runningUsage(
 export function runCost(view: RunView): RunCost {
   const { run, tasks } = view;
   const running = tasks.flatMap(withRunningLanes).flatMap((task) => runningUsage(view, task) ?? []);
-  return {
-    spent: running.reduce((sum, { cost }) => sum + (cost ?? 0), run.spent),
-    ...([...Object.values(run.used ?? {}), ...running].some(({ isEstimate }) => isEstimate) && {
-      isEstimate: true,
-    }),
-    unknownAttempts: run.unknownCosts + running.filter(({ cost }) => cost === null).length,
-  };
+  const spent = running.reduce((sum, { cost }) => sum + (cost ?? 0), run.spent);
+  const unknownAttempts = run.unknownCosts + running.filter(({ cost }) => cost === null).length;
+
+  const usages = [...Object.values(run.used ?? {}), ...running];
+  const isEstimate = usages.some((usage) => usage.isEstimate);
+  return isEstimate ? { spent, isEstimate, unknownAttempts } : { spent, unknownAttempts };
 }
 
 /**
@@ -134,25 +130,23 @@ export function runCost(view: RunView): RunCost {
 export function agentModels({ run, tasks }: RunView): ReadonlyMap<string, string | null> {
   const { agents, reviewer } = run.spec;
   const attempts = tasks.flatMap((task) => task.attempts);
-  const modelOf = (agent: work.AgentSpec): string | null => {
-    const named = new Set(
-      attempts.flatMap(
-        (one) =>
-          (agent === reviewer
-            ? one.reviewModel
-            : one.agent === agent.name
-              ? one.model
-              : undefined) ?? [],
-      ),
-    );
-    return named.size === 1 ? [...named][0]! : configuredModel(agent);
-  };
-  return new Map(
-    [...(reviewer === undefined ? [] : [reviewer]), ...agents].map((agent) => [
-      agent.name,
-      modelOf(agent),
-    ]),
-  );
+  const models = new Map<string, string | null>();
+
+  if (reviewer !== undefined) {
+    const reported = attempts.flatMap(({ reviewModel }) => reviewModel ?? []);
+    models.set(reviewer.name, soleModel(reported) ?? configuredModel(reviewer));
+  }
+  for (const agent of agents) {
+    const own = attempts.filter((attempt) => attempt.agent === agent.name);
+    const reported = own.flatMap(({ model }) => model ?? []);
+    models.set(agent.name, soleModel(reported) ?? configuredModel(agent));
+  }
+  return models;
+}
+
+/** The model that all reports name, or undefined if there are none or they differ. */
+function soleModel(reported: readonly string[]): string | undefined {
+  return new Set(reported).size === 1 ? reported[0] : undefined;
 }
 
 /**
@@ -184,9 +178,9 @@ function parseRecord<Table extends string>(
       readonly attempts: Json;
     };
     const { id, run, name } = record.spec;
-    if ((id ?? run ?? name) === key && (table !== 'task' || Array.isArray(record.attempts))) {
-      return recordValue(declared, record);
-    }
+    const matchesKey = (id ?? run ?? name) === key;
+    const matchesTable = table !== 'task' || Array.isArray(record.attempts);
+    if (matchesKey && matchesTable) return recordValue(declared, record);
   } catch {
     // reported as corrupt below
   }
@@ -201,6 +195,7 @@ export function* runGauges({
   const states = new Map<work.TaskState, number>();
   for (const { state } of tasks) states.set(state, (states.get(state) ?? 0) + 1);
   for (const [state, count] of states) yield [`skein_run_tasks{state="${state}"}`, count];
+
   const attempts = tasks.flatMap((task) => task.attempts);
   yield ['skein_run_agents', attempts.filter(({ outcome }) => outcome === 'running').length];
   yield ['skein_run_landed_total', run.landed];
@@ -209,8 +204,6 @@ export function* runGauges({
   for (const [agent, { tokens }] of Object.entries(run.used ?? {})) {
     yield [`skein_run_tokens_total{class=${JSON.stringify(agent)}}`, tokens];
   }
-  yield [
-    'skein_run_agents_over_limit_total',
-    attempts.filter(({ over }) => over !== undefined).length,
-  ];
+  const overLimit = attempts.filter(({ over }) => over !== undefined);
+  yield ['skein_run_agents_over_limit_total', overLimit.length];
 }

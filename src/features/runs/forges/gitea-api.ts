@@ -99,32 +99,32 @@ export class GiteaApi {
     } = {},
   ): Promise<T[]> {
     const size = (this.#pageSize ??= await this.#readPageSize());
+    const { field, hasGaps = false, isOptional = false } = options;
+    const separator = path.includes('?') ? '&' : '?';
+    const expected = isOptional ? [404] : [];
+
     return collectPages<T, number>(async (cursor) => {
       const page = cursor ?? 1;
-      const query = `${path.includes('?') ? '&' : '?'}limit=${size}&page=${page}`;
-      const reply = await this.request(
-        'GET',
-        path + query,
-        undefined,
-        options.isOptional === true ? [404] : [],
-      );
+      const pagePath = `${path}${separator}limit=${size}&page=${page}`;
+      const reply = await this.request('GET', pagePath, undefined, expected);
       if (reply.status === 404) return [[], null];
-      const json =
-        options.field === undefined
-          ? reply.json
-          : (this.#content(reply) as Record<string, unknown>)[options.field];
+
+      let json = reply.json;
+      if (field !== undefined) json = (this.#content(reply) as Record<string, unknown>)[field];
       const items = (json ?? []) as T[];
       if (reply.text === '' || !Array.isArray(items)) {
         throw this.connection.error('unavailable', `sent no list for ${path}`);
       }
-      const total = Number(reply.headers.get('x-total-count'));
-      const hasMore =
-        options.hasGaps === true ? items.length > 0 : items.length >= size || page * size < total;
+
       // Gitea returns null in place of an item that it fails to load.
       const loaded = items.filter((item) => item !== null);
-      const isLast =
-        !hasMore || (loaded.length > 0 && (await options.endsAfter?.(loaded.at(-1)!)) === true);
-      return [loaded, isLast ? null : page + 1];
+      const total = Number(reply.headers.get('x-total-count'));
+      const hasMore = hasGaps ? items.length > 0 : items.length >= size || page * size < total;
+      if (!hasMore) return [loaded, null];
+
+      const last = loaded.at(-1);
+      const endsHere = last !== undefined && (await options.endsAfter?.(last)) === true;
+      return [loaded, endsHere ? null : page + 1];
     });
   }
 
@@ -143,10 +143,10 @@ export class GiteaApi {
     // open whether this server does so.
     const path = `/issues/${number}/timeline`;
     const { json } = await this.request('GET', `${path}?limit=1`);
-    const events = Array.isArray(json)
-      ? (json as (TimelineEvent | null)[]).filter((event) => event !== null)
-      : [];
+    const listed: (TimelineEvent | null)[] = Array.isArray(json) ? json : [];
+    const events = listed.filter((event) => event !== null);
     if (events.length > 1) return events;
+
     const paged = await this.list<TimelineEvent>(path, { hasGaps: true });
     return paged.length > events.length ? paged : events;
   }
@@ -156,9 +156,8 @@ export class GiteaApi {
    * read pull requests.
    */
   async writers(): Promise<string[]> {
-    return (await this.get<GiteaText['user'][]>('/assignees')).map((user) =>
-      authorAccount({ user }),
-    );
+    const assignees = await this.get<GiteaText['user'][]>('/assignees');
+    return assignees.map((user) => authorAccount({ user }));
   }
 
   /**
@@ -169,9 +168,9 @@ export class GiteaApi {
     comments: readonly T[],
   ): Promise<(T & { readonly key: string | undefined })[]> {
     const account = await this.account();
-    return comments.map((each) => ({
-      ...each,
-      key: authorAccount(each) === account ? commentKey(each.body) : undefined,
+    return comments.map((comment) => ({
+      ...comment,
+      key: authorAccount(comment) === account ? commentKey(comment.body) : undefined,
     }));
   }
 
@@ -198,7 +197,7 @@ export class GiteaApi {
   }
 
   async othersComments(number: number): Promise<GiteaText[]> {
-    return (await this.comments(number)).filter((each) => !isMarked(each));
+    return (await this.comments(number)).filter((comment) => !isMarked(comment));
   }
 
   /**
@@ -263,7 +262,8 @@ export function authorAccount({
   original_author = '',
 }: Pick<GiteaText, 'user' | 'original_author'>): string {
   if (user?.id === ACTIONS_USER_ID) return `${user.login.toLowerCase()}[bot]`;
-  return user === null || user.id <= 0 || original_author !== '' ? '' : user.login.toLowerCase();
+  const isUnknown = user === null || user.id <= 0 || original_author !== '';
+  return isUnknown ? '' : user.login.toLowerCase();
 }
 
 /** The account that last reopened an issue or a pull request, if any of these events did. */
@@ -277,7 +277,8 @@ export function lastReopening(events: readonly TimelineEvent[]): { reopenedBy?: 
  * access can edit it and Gitea does not reveal who did.
  */
 export function toComment(text: GiteaText, edits: Edits): Comment {
-  const editors = (edits?.has(text.id) ?? text.updated_at !== text.created_at) ? [''] : [];
+  const isEdited = edits?.has(text.id) ?? text.updated_at !== text.created_at;
+  const editors = isEdited ? [''] : [];
   return {
     id: `comment-${text.id}`,
     text: text.body,

@@ -9,16 +9,19 @@ import { allowedMethods, NO_MERGE_METHOD } from './github-merge.ts';
 import type { AccessNeeds, AccessReport } from './types.ts';
 
 const REFUSALS = [403, 404];
+/** The statuses with which GitHub rejects a probe that the token was allowed to send. */
+const INVALID_REQUEST = [400, 409, 410, 422];
 /** By their names in the API: the names in GitHub's settings, and the level that Skein needs. */
 const PERMISSIONS = {
-  contents: ['Contents', 'write'],
-  pull_requests: ['Pull requests', 'write'],
-  issues: ['Issues', 'write'],
-  statuses: ['Commit statuses', 'read'],
-  actions: ['Actions', 'read'],
-  checks: ['Checks', 'read'],
-  workflows: ['Workflows', 'write'],
+  contents: { title: 'Contents', level: 'write' },
+  pull_requests: { title: 'Pull requests', level: 'write' },
+  issues: { title: 'Issues', level: 'write' },
+  statuses: { title: 'Commit statuses', level: 'read' },
+  actions: { title: 'Actions', level: 'read' },
+  checks: { title: 'Checks', level: 'read' },
+  workflows: { title: 'Workflows', level: 'write' },
 } as const;
+const LEVEL_TITLES = { read: 'Read-only', write: 'Read and write' };
 
 type Permission = keyof typeof PERMISSIONS;
 
@@ -43,6 +46,7 @@ export async function checkAccess(api: GitHubApi, needs: AccessNeeds): Promise<A
   if (repository.archived) {
     return { missing: [`write access to ${name}, which is archived`], warnings: [] };
   }
+
   const { missing, warnings } =
     scopes === undefined
       ? await checkPermissions(api, repository, needs)
@@ -52,7 +56,8 @@ export async function checkAccess(api: GitHubApi, needs: AccessNeeds): Promise<A
       `${name} has issues turned off, so there are no tickets: turn them on in its settings.`,
     );
   }
-  if (needs.merge && missing.length === 0 && (await allowedMethods(api, needs.base)).length === 0) {
+  const wouldMerge = needs.merge && missing.length === 0;
+  if (wouldMerge && (await allowedMethods(api, needs.base)).length === 0) {
     warnings.push(`Skein cannot merge into ${needs.base}, because ${NO_MERGE_METHOD}: allow one.`);
   }
   return { missing, warnings };
@@ -64,15 +69,22 @@ function checkScopes(
   name: string,
 ): Record<keyof AccessReport, string[]> {
   const scopes = header.split(',').map((scope) => scope.trim());
+  const hasScope =
+    scopes.includes('repo') || (!repository.private && scopes.includes('public_repo'));
   const missing: string[] = [];
-  if (!scopes.includes('repo') && (repository.private || !scopes.includes('public_repo'))) {
+  if (!hasScope) {
     missing.push('the scope "repo"');
   } else if (repository.permissions?.push === false) {
     missing.push(`the role "Write" in ${name}`);
   }
-  const warning =
-    'A change to .github/workflows cannot be pushed: give the token the scope "workflow".';
-  return { missing, warnings: scopes.includes('workflow') ? [] : [warning] };
+
+  const warnings: string[] = [];
+  if (!scopes.includes('workflow')) {
+    warnings.push(
+      'A change to .github/workflows cannot be pushed: give the token the scope "workflow".',
+    );
+  }
+  return { missing, warnings };
 }
 
 async function checkPermissions(
@@ -81,21 +93,23 @@ async function checkPermissions(
   needs: AccessNeeds,
 ): Promise<Record<keyof AccessReport, string[]>> {
   const granted = api.installation?.permissions;
-  const has = async (permission: Permission): Promise<boolean> =>
-    granted === undefined
-      ? probe(api, permission, needs.base)
-      : granted[permission] === 'write' || granted[permission] === PERMISSIONS[permission][1];
+  const has = async (permission: Permission): Promise<boolean> => {
+    if (granted === undefined) return probe(api, permission, needs.base);
+    const level = granted[permission];
+    return level === 'write' || level === PERMISSIONS[permission].level;
+  };
   const missing: string[] = [];
   const warnings: string[] = [];
-  for (const permission of [
-    'contents',
-    'pull_requests',
-    ...(needs.tickets ? (['issues'] as const) : []),
-  ] as const) {
+
+  const required: Permission[] = ['contents', 'pull_requests'];
+  if (needs.tickets) required.push('issues');
+  for (const permission of required) {
     if (!(await has(permission))) missing.push(describe(permission));
   }
+
   // Anyone can read the CI results of a public repository.
-  for (const permission of repository.private ? (['statuses', 'actions'] as const) : []) {
+  const neededForCi: Permission[] = repository.private ? ['statuses', 'actions'] : [];
+  for (const permission of neededForCi) {
     if (await has(permission)) continue;
     if (needs.merge) missing.push(describe(permission));
     else warnings.push(`Some CI failures will not reach the agent: grant ${describe(permission)}.`);
@@ -107,6 +121,7 @@ async function checkPermissions(
       `Check runs from outside GitHub Actions cannot be read, so their failure blocks a merge but does not reach the agent: if you have such checks, ${remedy}.`,
     );
   }
+
   if (!(await has('workflows'))) {
     warnings.push(
       `A change to .github/workflows cannot be pushed: grant ${describe('workflows')}.`,
@@ -131,19 +146,18 @@ async function probe(api: GitHubApi, permission: Permission, base: string): Prom
     actions: '/actions/runs',
     checks: `${commit}/check-runs`,
   }[permission];
-  const isWrite = PERMISSIONS[permission][1] === 'write';
-  const { status } = await api.request(isWrite ? 'POST' : 'GET', path, {}, [
-    ...REFUSALS,
-    400,
-    409,
-    410,
-    422,
-  ]);
+
+  const expected = [...REFUSALS, ...INVALID_REQUEST];
+  if (PERMISSIONS[permission].level === 'write') {
+    const { status } = await api.request('POST', path, {}, expected);
+    return !REFUSALS.includes(status);
+  }
   // For a read, 404 only says that the base does not exist.
-  return isWrite ? !REFUSALS.includes(status) : status !== 403;
+  const { status } = await api.request('GET', path, {}, expected);
+  return status !== 403;
 }
 
 function describe(permission: Permission): string {
-  const [name, level] = PERMISSIONS[permission];
-  return `"${name}: ${level === 'write' ? 'Read and write' : 'Read-only'}"`;
+  const { title, level } = PERMISSIONS[permission];
+  return `"${title}: ${LEVEL_TITLES[level]}"`;
 }

@@ -47,73 +47,52 @@ interface Review extends GitHubText {
   readonly submittedAt: string | null;
   readonly authorCanPushToRepository: boolean;
   readonly commit: Commit | null;
-  readonly comments: Page<
-    GitHubText & {
-      path: string;
-      line: number | null;
-      originalLine: number | null;
-      diffHunk: string;
-    }
-  >;
+  readonly comments: Page<LineComment>;
 }
 
+interface LineComment extends GitHubText {
+  readonly path: string;
+  readonly line: number | null;
+  readonly originalLine: number | null;
+  readonly diffHunk: string;
+}
+
+/** A text, with the fields of its `Comment` that `toComment` does not give. */
+type Entry = [text: GitHubText, fields: Partial<Comment>];
+
 /** Everything except Skein's own comments, oldest first. */
-export async function readComments(
-  api: GitHubApi,
-  { id, comments, reviews, reviewThreads }: Discussion,
-): Promise<Comment[]> {
-  const isListed = (text: GitHubText): boolean => !isMarked(text);
-  const threadByComment = new Map<string, string>();
-  for (const thread of await api.all(id, 'PullRequest', THREADS, reviewThreads)) {
-    for (const each of await api.all(
-      thread.id,
-      'PullRequestReviewThread',
-      THREAD_MEMBERS,
-      thread.comments,
-    )) {
-      threadByComment.set(each.id, thread.id);
-    }
-  }
-  const conversation = await api.all(id, 'PullRequest', COMMENTS, comments);
-  const texts = conversation
-    .filter(isListed)
-    .map((each): [GitHubText, Partial<Comment>] => [each, {}]);
-  const submitted = (await api.all(id, 'PullRequest', REVIEWS, reviews))
+export async function readComments(api: GitHubApi, pull: Discussion): Promise<Comment[]> {
+  const threadByComment = await readThreadIds(api, pull);
+  const conversation = await api.all(pull.id, 'PullRequest', COMMENTS, pull.comments);
+  const entries = conversation.filter(isListed).map((comment): Entry => [comment, {}]);
+
+  const reviews = await api.all(pull.id, 'PullRequest', REVIEWS, pull.reviews);
+  const submitted = reviews
     .filter(({ state }) => state !== 'PENDING')
     .toSorted((a, b) => submittedAtMs(a) - submittedAtMs(b));
-  const lastDismissals = new Map(
-    submitted.flatMap(({ state, author }, index) =>
-      state === 'DISMISSED' ? [[actorAccount(author), index] as const] : [],
-    ),
-  );
+  const lastDismissals = new Map<string, number>();
+  for (const [index, { state, author }] of submitted.entries()) {
+    if (state === 'DISMISSED') lastDismissals.set(actorAccount(author), index);
+  }
+
   for (const [index, review] of submitted.entries()) {
     const at = submittedAtMs(review);
-    const lineComments = (
-      await api.all(review.id, 'PullRequestReview', LINE_COMMENTS, review.comments)
-    ).filter(isListed);
-    for (const each of lineComments) {
-      const line = each.line ?? each.originalLine;
-      const thread = threadByComment.get(each.id);
-      const position = {
-        ...(line === null ? {} : { line }),
-        ...(each.diffHunk === '' ? {} : { hunk: each.diffHunk }),
-      };
-      texts.push([
-        each,
-        { at, path: each.path, ...position, ...(thread === undefined ? {} : { thread }) },
-      ]);
+    const written = await api.all(review.id, 'PullRequestReview', LINE_COMMENTS, review.comments);
+    const lineComments = written.filter(isListed);
+    for (const comment of lineComments) {
+      entries.push([comment, { at, ...locate(comment, threadByComment.get(comment.id)) }]);
     }
+
     // GitHub wraps each reply in a review without text.
     if (review.state === 'COMMENTED' && review.body === '' && lineComments.length === 0) continue;
     // GitHub leaves the state of the reviews that a dismissed one had replaced.
     const isReplaced = index < (lastDismissals.get(actorAccount(review.author)) ?? -1);
-    texts.push([
-      review,
-      { at, ...(isReplaced ? { review: 'commented' } : await readVerdict(api, review, at)) },
-    ]);
+    if (isReplaced) entries.push([review, { at, review: 'commented' }]);
+    else entries.push([review, { at, ...(await readVerdict(api, review, at)) }]);
   }
-  const authors = await api.authors(texts.map(([text]) => text));
-  return texts
+
+  const authors = await api.authors(entries.map(([text]) => text));
+  return entries
     .map(([text, fields]) => ({ ...toComment(text, authors(text)), ...fields }))
     .toSorted((a, b) => a.at - b.at);
 }
@@ -131,27 +110,52 @@ export async function writeComment(
     number,
     `id ${select(COMMENTS)} ${select(THREAD_IDS)}`,
   );
-  const threads =
-    thread === undefined ? [] : await api.all(id, 'PullRequest', THREAD_IDS, reviewThreads);
-  const replies = threads.some((each) => each.id === thread)
-    ? await api.all<GitHubComment>(thread!, 'PullRequestReviewThread', COMMENTS)
-    : [];
   const body = markComment(key, markdown);
-  // A reply must name the first comment of its thread.
-  if (replies[0] !== undefined) {
-    await api.writeComment(
-      replies,
-      body,
-      `/pulls/${number}/comments/${replies[0].fullDatabaseId}/replies`,
-      '/pulls/comments',
-    );
-  } else {
-    await api.writeComment(
-      await api.all(id, 'PullRequest', COMMENTS, comments),
-      body,
-      `/issues/${number}/comments`,
-    );
+
+  if (thread !== undefined) {
+    const threads = await api.all(id, 'PullRequest', THREAD_IDS, reviewThreads);
+    let replies: GitHubComment[] = [];
+    if (threads.some((known) => known.id === thread)) {
+      replies = await api.all<GitHubComment>(thread, 'PullRequestReviewThread', COMMENTS);
+    }
+    // A reply must name the first comment of its thread.
+    const [first] = replies;
+    if (first !== undefined) {
+      const path = `/pulls/${number}/comments/${first.fullDatabaseId}/replies`;
+      await api.writeComment(replies, body, path, '/pulls/comments');
+      return;
+    }
   }
+
+  const conversation = await api.all(id, 'PullRequest', COMMENTS, comments);
+  await api.writeComment(conversation, body, `/issues/${number}/comments`);
+}
+
+function isListed(text: GitHubText): boolean {
+  return !isMarked(text);
+}
+
+/** The id of each line comment's thread, by the comment's id. */
+async function readThreadIds(api: GitHubApi, pull: Discussion): Promise<Map<string, string>> {
+  const threadByComment = new Map<string, string>();
+  const threads = await api.all(pull.id, 'PullRequest', THREADS, pull.reviewThreads);
+  for (const { id, comments } of threads) {
+    const members = await api.all(id, 'PullRequestReviewThread', THREAD_MEMBERS, comments);
+    for (const member of members) threadByComment.set(member.id, id);
+  }
+  return threadByComment;
+}
+
+/** Omits what is unknown, because a durable step would store an `undefined` too. */
+function locate(comment: LineComment, thread: string | undefined): Partial<Comment> {
+  const place: { path: string; line?: number; hunk?: string; thread?: string } = {
+    path: comment.path,
+  };
+  const line = comment.line ?? comment.originalLine;
+  if (line !== null) place.line = line;
+  if (comment.diffHunk !== '') place.hunk = comment.diffHunk;
+  if (thread !== undefined) place.thread = thread;
+  return place;
 }
 
 function submittedAtMs({ submittedAt, createdAt }: Review): number {
@@ -189,7 +193,9 @@ async function approvedCommit(
       commit.oid,
       `parents(first: 2) { nodes { ${COMMIT} } }`,
     );
-    commit = found?.parents.nodes.length === 2 ? found.parents.nodes[0]! : null;
+    const [firstParent = null, ...otherParents] = found?.parents.nodes ?? [];
+    const isMerge = otherParents.length === 1;
+    commit = isMerge ? firstParent : null;
   }
   return '';
 }

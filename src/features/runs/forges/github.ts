@@ -20,7 +20,7 @@ import { githubTickets } from './github-tickets.ts';
 import { download } from './github-uploads.ts';
 import { collectNodes, type Page, select } from './graphql.ts';
 import { publish, type PullRequestWriter, versionsByBranch } from './publish.ts';
-import type { ForgeClient } from './types.ts';
+import type { ForgeClient, ForgePullRequest } from './types.ts';
 
 const AUTHOR = `viewerDidAuthor author ${ACTOR}`;
 const STATE_FIELDS = 'headRefOid baseRefName isDraft mergeable isMergeQueueEnabled isInMergeQueue';
@@ -30,22 +30,18 @@ const POLLED_FIELDS = `number headRefName isCrossRepository ${AUTHOR} ${STATE_FI
 const LAST_REOPENING = `timelineItems(last: 1, itemTypes: [REOPENED_EVENT]) { nodes { ... on ReopenedEvent { actor ${ACTOR} } } }`;
 
 /** Each query selects some of these fields. */
-interface Pull
-  extends
-    Discussion,
-    BasedPull,
-    Readonly<Record<'url' | 'title' | 'body' | 'updatedAt' | 'headRefName', string>>,
-    Readonly<
-      Record<
-        | 'isCrossRepository'
-        | 'viewerDidAuthor'
-        | 'isDraft'
-        | 'isMergeQueueEnabled'
-        | 'isInMergeQueue',
-        boolean
-      >
-    > {
+interface Pull extends Discussion, BasedPull {
   readonly number: number;
+  readonly url: string;
+  readonly title: string;
+  readonly body: string;
+  readonly updatedAt: string;
+  readonly headRefName: string;
+  readonly isCrossRepository: boolean;
+  readonly viewerDidAuthor: boolean;
+  readonly isDraft: boolean;
+  readonly isMergeQueueEnabled: boolean;
+  readonly isInMergeQueue: boolean;
   readonly state: 'OPEN' | 'MERGED' | 'CLOSED';
   readonly mergeable: 'MERGEABLE' | 'CONFLICTING' | 'UNKNOWN';
   readonly author: Actor;
@@ -66,39 +62,7 @@ export function openGitHub(
    */
   const enqueueCounts = new Map<number, number>();
   const runPollers = new Map<string, RunPoller>();
-
-  const writer: PullRequestWriter = {
-    owner: api.owner,
-    async find(branch) {
-      const fields = `number url title body baseRefName isCrossRepository ${AUTHOR} headRepositoryOwner { login }`;
-      const list = `page: ${select(['pullRequests', 'first: 100, states: [OPEN], headRefName: $branch', fields], true)}`;
-      const readPage = async (after: string | null): Promise<Page<Pull>> =>
-        (
-          await api.repository<{ page: Page<Pull> }>('$branch: String!, $after: String', list, {
-            branch,
-            after,
-          })
-        ).repository.page;
-      return (await collectNodes(readPage)).map((pull) => ({
-        ...pull,
-        base: pull.baseRefName,
-        fork: pull.isCrossRepository ? (pull.headRepositoryOwner?.login ?? '') : null,
-        isOwn: api.isOwn(pull),
-      }));
-    },
-    async findEnded(branch, head) {
-      const filter =
-        'first: 100, states: [CLOSED, MERGED], headRefName: $branch, orderBy: { field: CREATED_AT, direction: DESC }';
-      const list = `page: pullRequests(${filter}) { nodes { number url headRefOid ${AUTHOR} } }`;
-      const { page } = (
-        await api.repository<{ page: { nodes: Pull[] } }>('$branch: String!', list, { branch })
-      ).repository;
-      return page.nodes.find((pull) => pull.headRefOid === head && api.isOwn(pull));
-    },
-    create: async (fields) =>
-      (await api.request('POST', '/pulls', fields)).json as { number: number; html_url: string },
-    update: (number, fields) => api.request('PATCH', `/pulls/${number}`, fields),
-  };
+  const writer = pullRequestWriter(api);
 
   return {
     async account() {
@@ -122,16 +86,15 @@ export function openGitHub(
       for (const number of enqueueCounts.keys()) {
         if (!open.some(([pull]) => pull.number === number)) enqueueCounts.delete(number);
       }
+
       const ownPulls = open.filter(
         ([pull]) =>
           pull.headRefName.startsWith(prefix) && (!pull.isCrossRepository || api.isOwn(pull)),
       );
-      if (!runPollers.has(prefix)) runPollers.set(prefix, new RunPoller(api, `runs ${prefix}`));
-      const versions = await withBaseVersions(
-        api,
-        `bases ${prefix}`,
-        await runPollers.get(prefix)!.poll(ownPulls),
-      );
+      const runPoller = runPollers.get(prefix) ?? new RunPoller(api, `runs ${prefix}`);
+      runPollers.set(prefix, runPoller);
+      const withRuns = await runPoller.poll(ownPulls);
+      const versions = await withBaseVersions(api, `bases ${prefix}`, withRuns);
       return versionsByBranch(versions.map(([pull, version]) => [pull.headRefName, version]));
     },
     async read(number) {
@@ -139,7 +102,6 @@ export function openGitHub(
         number,
         `url state ${STATE_FIELDS} ${BASE_FIELDS} ${LAST_REOPENING} ${DISCUSSION}`,
       );
-      const [reopening] = pull.timelineItems.nodes;
       return {
         number,
         url: pull.url,
@@ -147,20 +109,18 @@ export function openGitHub(
         head: pull.headRefOid,
         base: pull.baseRefName,
         isDraft: pull.isDraft,
-        ...(reopening === undefined ? {} : { reopenedBy: actorAccount(reopening?.actor ?? null) }),
-        ...(pull.isMergeQueueEnabled
-          ? { mergeQueue: pull.isInMergeQueue ? 'queued' : 'required' }
-          : {}),
+        ...lastReopening(pull),
+        ...mergeQueueState(pull),
         hasConflict: pull.mergeable === 'UNKNOWN' ? null : pull.mergeable === 'CONFLICTING',
         ...(await readMergeConditions(api, pull)),
         comments: await readComments(api, pull),
       };
     },
     async log(head, name) {
-      const job = (await readChecks(api, head)).checks.find((check) => check.name === name)?.job;
-      return job === undefined
-        ? null
-        : connection.downloadLog(`${api.root}/repos/${repository}/actions/jobs/${job}/logs`);
+      const { checks } = await readChecks(api, head);
+      const job = checks.find((check) => check.name === name)?.job;
+      if (job === undefined) return null;
+      return connection.downloadLog(`${api.root}/repos/${repository}/actions/jobs/${job}/logs`);
     },
     comment: (number, key, markdown, thread) => writeComment(api, number, key, markdown, thread),
     download: (number, url, bytesMax) => download(api, 'pullRequest', number, url, bytesMax),
@@ -172,4 +132,54 @@ export function openGitHub(
     },
     dequeue: (number) => dequeue(api, number),
   };
+}
+
+function pullRequestWriter(api: GitHubApi): PullRequestWriter {
+  return {
+    owner: api.owner,
+    async find(branch) {
+      const filter = 'first: 100, states: [OPEN], headRefName: $branch';
+      const fields = `number url title body baseRefName isCrossRepository ${AUTHOR} headRepositoryOwner { login }`;
+      const list = `page: ${select(['pullRequests', filter, fields], true)}`;
+      const parameters = '$branch: String!, $after: String';
+      const pulls = await collectNodes<Pull>(async (after) => {
+        const found = await api.repository<{ page: Page<Pull> }>(parameters, list, {
+          branch,
+          after,
+        });
+        return found.repository.page;
+      });
+
+      return pulls.map((pull) => ({
+        ...pull,
+        base: pull.baseRefName,
+        fork: pull.isCrossRepository ? (pull.headRepositoryOwner?.login ?? '') : null,
+        isOwn: api.isOwn(pull),
+      }));
+    },
+    async findEnded(branch, head) {
+      const filter =
+        'first: 100, states: [CLOSED, MERGED], headRefName: $branch, orderBy: { field: CREATED_AT, direction: DESC }';
+      const list = `page: pullRequests(${filter}) { nodes { number url headRefOid ${AUTHOR} } }`;
+      type Found = { page: { nodes: Pull[] } };
+      const { repository } = await api.repository<Found>('$branch: String!', list, { branch });
+      return repository.page.nodes.find((pull) => pull.headRefOid === head && api.isOwn(pull));
+    },
+    async create(fields) {
+      const { json } = await api.request('POST', '/pulls', fields);
+      return json as { number: number; html_url: string };
+    },
+    update: (number, fields) => api.request('PATCH', `/pulls/${number}`, fields),
+  };
+}
+
+function lastReopening(pull: Pull): Pick<ForgePullRequest, 'reopenedBy'> {
+  const [reopening] = pull.timelineItems.nodes;
+  if (reopening === undefined) return {};
+  return { reopenedBy: actorAccount(reopening?.actor ?? null) };
+}
+
+function mergeQueueState(pull: Pull): Pick<ForgePullRequest, 'mergeQueue'> {
+  if (!pull.isMergeQueueEnabled) return {};
+  return { mergeQueue: pull.isInMergeQueue ? 'queued' : 'required' };
 }

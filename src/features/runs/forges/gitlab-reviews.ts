@@ -58,21 +58,24 @@ export class GitLabReviews {
 
   async comments(iid: number, notes: readonly Note[]): Promise<Comment[]> {
     const written = notes.filter(isOthersComment);
-    const requesters = notes.some((note) => systemAction(note) === 'requested_changes')
-      ? await this.#requesters(iid)
-      : null;
+    const hasRequests = notes.some(isChangeRequest);
+    const requesters = hasRequests ? await this.#requesters(iid) : null;
     const comments = await this.#approvals(iid, notes);
+
     const summaries = new Set<Note>();
     for (const [index, note] of notes.entries()) {
-      if (systemAction(note) !== 'requested_changes') continue;
+      if (!isChangeRequest(note)) continue;
+      let request: Comment = { ...toComment(note), text: '', authors: [noteAuthor(note)] };
       const summary = written.findLast(
-        (each) => !summaries.has(each) && isSummary(each, note, notes),
+        (comment) => !summaries.has(comment) && isSummary(comment, note, notes),
       );
-      if (summary !== undefined) summaries.add(summary);
-      const { text, authors } =
-        summary === undefined ? { text: '', authors: [noteAuthor(note)] } : toComment(summary);
-      const request = { ...toComment(note), text, authors };
-      const isRemoved = requesters?.includes(userAccount(note.author)) === false;
+      if (summary !== undefined) {
+        summaries.add(summary);
+        const { text, authors } = toComment(summary);
+        request = { ...request, text, authors };
+      }
+
+      const isRemoved = requesters !== null && !requesters.includes(userAccount(note.author));
       if (isRemoved || isWithdrawn(note, notes.slice(index + 1))) {
         comments.set(note, { ...request, review: 'commented' });
       } else {
@@ -82,17 +85,12 @@ export class GitLabReviews {
         comments.set(note, { ...request, review: 'changes-requested', isFromWriter });
       }
     }
+
     const diffs = new Map<string, readonly FileDiff[]>();
-    for (const note of written.filter((each) => !summaries.has(each))) {
-      // A reply to a plain comment would turn it into an unresolved thread, which can block the
-      // merge.
-      const thread =
-        note.resolvable && note.discussion !== null ? { thread: restId(note.discussion.id) } : {};
-      comments.set(note, {
-        ...toComment(note),
-        ...thread,
-        ...(note.position && (await this.#locate(note.position, diffs))),
-      });
+    for (const note of written) {
+      if (summaries.has(note)) continue;
+      const location = note.position && (await this.#locate(note.position, diffs));
+      comments.set(note, { ...toComment(note), ...replyThread(note), ...location });
     }
     return notes.flatMap((note) => comments.get(note) ?? []);
   }
@@ -107,6 +105,7 @@ export class GitLabReviews {
     type Found = {
       project: { mergeRequest: { changeRequesters: Page<User> | null } | null } | null;
     };
+
     let isListed = true;
     const users = await collectNodes<User>(async (after) => {
       const found = await this.#api
@@ -127,36 +126,25 @@ export class GitLabReviews {
     const { rest, path } = this.#api;
     const approvals = notes.filter((note) => systemAction(note) === 'approved');
     if (approvals.length === 0) return new Map();
+
     type State = { approved_by: Approval[] };
-    const current = (
-      await rest.MergeRequestApprovals.showConfiguration<State>(path, { mergerequestIId: iid })
-    ).approved_by;
-    const versions =
-      current.length === 0
-        ? []
-        : await rest.MergeRequests.allDiffVersions<DiffVersion[]>(path, iid, ALL_PAGES);
-    return new Map(
-      approvals.map((note): [Note, Comment] => {
-        const comment = { ...toComment(note), text: '' };
-        const author = noteAuthor(note);
-        const approval = current.find(({ user }) => userAccount(user) === author);
-        // A note's time has whole seconds. A note that is older than the approval belongs to an
-        // earlier one.
-        const noteEndMs = comment.at + 1000;
-        const approvedMs = Date.parse(approval?.approved_at ?? '');
-        if (
-          approval === undefined ||
-          approvedMs > noteEndMs ||
-          note !== approvals.findLast((each) => noteAuthor(each) === author)
-        ) {
-          return [note, { ...comment, review: 'commented' }];
-        }
-        const commit = Number.isNaN(approvedMs)
-          ? headDuring(versions, comment.at - APPROVAL_NOTE_DELAY_MS, noteEndMs)
-          : headDuring(versions, approvedMs, approvedMs);
-        return [note, { ...comment, review: 'approved', commit }];
-      }),
+    const { approved_by: current } = await rest.MergeRequestApprovals.showConfiguration<State>(
+      path,
+      { mergerequestIId: iid },
     );
+    let versions: DiffVersion[] = [];
+    if (current.length > 0) {
+      versions = await rest.MergeRequests.allDiffVersions<DiffVersion[]>(path, iid, ALL_PAGES);
+    }
+
+    const comments = new Map<Note, Comment>();
+    for (const note of approvals) {
+      const author = noteAuthor(note);
+      const isLatest = note === approvals.findLast((other) => noteAuthor(other) === author);
+      const approval = current.find(({ user }) => userAccount(user) === author);
+      comments.set(note, approvalComment(note, isLatest ? approval : undefined, versions));
+    }
+    return comments;
   }
 
   /** `diffs` keeps the comparisons that one read has already fetched. */
@@ -168,25 +156,56 @@ export class GitLabReviews {
     const line = position.newLine ?? position.oldLine;
     const { baseSha, headSha } = position.diffRefs;
     if (line === null) return { path };
+
     const key = digest(position);
     if (!this.#hunks.has(key) && baseSha !== null) {
-      if (!diffs.has(baseSha + headSha)) {
-        const comparison = this.#api.rest.Repositories.compare<{ diffs: FileDiff[] }>(
-          this.#api.path,
-          baseSha,
-          headSha,
-        );
-        diffs.set(baseSha + headSha, (await unlessMissing(comparison))?.diffs ?? []);
-      }
-      const file = diffs.get(baseSha + headSha)!.find(({ new_path }) => new_path === path);
+      const files = diffs.get(baseSha + headSha) ?? (await this.#compare(baseSha, headSha));
+      diffs.set(baseSha + headSha, files);
+      const file = files.find(({ new_path }) => new_path === path);
       if (this.#hunks.size >= CACHED_HUNKS_MAX) {
-        this.#hunks.delete(this.#hunks.keys().next().value!);
+        const oldest = this.#hunks.keys().next().value!;
+        this.#hunks.delete(oldest);
       }
       this.#hunks.set(key, hunkUpTo(file?.diff ?? '', position));
     }
     const hunk = this.#hunks.get(key);
-    return { path, line, ...(hunk === undefined ? {} : { hunk }) };
+    return hunk === undefined ? { path, line } : { path, line, hunk };
   }
+
+  async #compare(baseSha: string, headSha: string): Promise<FileDiff[]> {
+    const { rest, path } = this.#api;
+    const comparison = rest.Repositories.compare<{ diffs: FileDiff[] }>(path, baseSha, headSha);
+    return (await unlessMissing(comparison))?.diffs ?? [];
+  }
+}
+
+/** Converts the note of an approval. It is a plain comment unless `approval` still stands for it. */
+function approvalComment(
+  note: Note,
+  approval: Approval | undefined,
+  versions: readonly DiffVersion[],
+): Comment {
+  const comment = { ...toComment(note), text: '' };
+  if (approval === undefined) return { ...comment, review: 'commented' };
+
+  // A note's time has whole seconds.
+  const noteEndMs = comment.at + 1000;
+  const approvedMs = Date.parse(approval.approved_at ?? '');
+  if (Number.isNaN(approvedMs)) {
+    const commit = headDuring(versions, comment.at - APPROVAL_NOTE_DELAY_MS, noteEndMs);
+    return { ...comment, review: 'approved', commit };
+  }
+  // A note that is older than the approval belongs to an earlier one.
+  if (approvedMs > noteEndMs) return { ...comment, review: 'commented' };
+  return { ...comment, review: 'approved', commit: headDuring(versions, approvedMs, approvedMs) };
+}
+
+/**
+ * The thread in which to reply to a note. A plain comment has none: a reply would turn it into an
+ * unresolved thread, which can block the merge.
+ */
+function replyThread({ resolvable, discussion }: Note): Pick<Comment, 'thread'> {
+  return resolvable && discussion !== null ? { thread: restId(discussion.id) } : {};
 }
 
 function nullIfUnknown(error: unknown): null {
@@ -198,18 +217,23 @@ function systemAction({ system, systemNoteMetadata }: Note): string | undefined 
   return (system && systemNoteMetadata?.action) || undefined;
 }
 
+function isChangeRequest(note: Note): boolean {
+  return systemAction(note) === 'requested_changes';
+}
+
 /**
  * Whether `comment` was submitted with the request for changes. A command to Skein and a reply stay
  * comments of their own.
  */
 function isSummary(comment: Note, request: Note, notes: readonly Note[]): boolean {
+  const distanceMs = Math.abs(Date.parse(comment.createdAt) - Date.parse(request.createdAt));
+  const isInSameDiscussion = ({ discussion }: Note) => discussion?.id === comment.discussion?.id;
   return (
     noteAuthor(comment) === noteAuthor(request) &&
     comment.position === null &&
-    Math.abs(Date.parse(comment.createdAt) - Date.parse(request.createdAt)) <=
-      SUMMARY_DISTANCE_MS &&
+    distanceMs <= SUMMARY_DISTANCE_MS &&
     notes.indexOf(comment) < notes.indexOf(request) &&
-    notes.find(({ discussion }) => discussion?.id === comment.discussion?.id) === comment &&
+    notes.find(isInSameDiscussion) === comment &&
     !comment.body.trimStart().startsWith('/skein')
   );
 }
@@ -219,13 +243,11 @@ function isSummary(comment: Note, request: Note, notes: readonly Note[]): boolea
  * the reviews.
  */
 function isWithdrawn(request: Note, later: readonly Note[]): boolean {
-  return (
-    later.some(
-      (note) => systemAction(note) === 'approved' && noteAuthor(note) === noteAuthor(request),
-    ) ||
-    later.findLast((note) => systemAction(note) === 'override')?.body.startsWith('bypassed') ===
-      true
+  const hasApproved = later.some(
+    (note) => systemAction(note) === 'approved' && noteAuthor(note) === noteAuthor(request),
   );
+  const lastOverride = later.findLast((note) => systemAction(note) === 'override');
+  return hasApproved || lastOverride?.body.startsWith('bypassed') === true;
 }
 
 /**
@@ -237,8 +259,8 @@ function headDuring(versions: readonly DiffVersion[], fromMs: number, toMs: numb
     .filter(({ atMs }) => atMs <= toMs)
     .toSorted((a, b) => a.atMs - b.atMs);
   const first = until.findLastIndex(({ atMs }) => atMs < fromMs);
-  const commits = new Set(until.slice(Math.max(0, first)).map(({ commit }) => commit));
-  return commits.size === 1 ? [...commits][0]! : '';
+  const [head = '', ...later] = until.slice(Math.max(0, first)).map(({ commit }) => commit);
+  return later.every((commit) => commit === head) ? head : '';
 }
 
 /**
@@ -258,11 +280,12 @@ function hunkUpTo(diff: string, position: Position): string | undefined {
     }
     hunk.push(text);
     if (header !== null || text.startsWith('\\')) continue;
+
     const inOld = text.startsWith('+') ? null : oldLine++;
     const inNew = text.startsWith('-') ? null : newLine++;
-    if (position.newLine === null ? inOld === position.oldLine : inNew === position.newLine) {
-      return hunk.join('\n');
-    }
+    const isAtPosition =
+      position.newLine === null ? inOld === position.oldLine : inNew === position.newLine;
+    if (isAtPosition) return hunk.join('\n');
   }
   return undefined;
 }

@@ -12,7 +12,10 @@ import { APP_ID, APP_KEY_FILE, AppConnection } from './github-app.ts';
 import type { ForgeClient, ForgeKind, ServiceClient, Tracker } from './types.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
+type GitSetting = readonly [key: string, value: string];
 
+/** They hold the token for any forge, and take precedence over a service's usual variables. */
+const TOKEN_VARIABLES = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN'];
 const NAME_CHARACTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-';
 
 /** The variables that hold a token or lead to one. No agent or check may see them. */
@@ -43,9 +46,13 @@ export async function openForge(options: {
   const { kind, remoteUrl } = options;
   const env = { ...options.env };
   if (kind === 'gitlab') return openGitLabProject(remoteUrl, env);
+  if (kind === 'gitea') return openGiteaRepository(remoteUrl, env);
+  return openGitHubRepository(remoteUrl, env);
+}
+
+async function openGitHubRepository(remoteUrl: string, env: Environment): Promise<ForgeClient> {
   const { server, repository } = locateRepository(remoteUrl, env);
   const { host, hostname } = new URL(server);
-  const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN'];
   // `GITHUB_TOKEN`, `GH_TOKEN` and an app's key are normally for github.com. Use them for another
   // server only if it is local or the user has named it in `SKEIN_FORGE_URL`. The git remote alone
   // is not enough.
@@ -53,7 +60,8 @@ export async function openForge(options: {
     /^github\.com$|\.ghe\.com$/.test(hostname) ||
     isLoopback(hostname) ||
     Boolean(env.SKEIN_FORGE_URL);
-  if (kind === 'github' && (env[APP_ID] || env[APP_KEY_FILE])) {
+
+  if (env[APP_ID] || env[APP_KEY_FILE]) {
     if (isUsualHost) return openGitHubApp(server, repository, env);
     const next = `if the app is registered there, set SKEIN_FORGE_URL=${server}; otherwise unset ${APP_ID} and ${APP_KEY_FILE}`;
     throw new ProblemError({
@@ -62,25 +70,29 @@ export async function openForge(options: {
       next,
     });
   }
-  variables.push(
-    ...(kind === 'gitea' ? ['GITEA_TOKEN'] : isUsualHost ? ['GITHUB_TOKEN', 'GH_TOKEN'] : []),
-  );
-  const connection = connect(
-    `${kind === 'gitea' ? 'Gitea' : 'GitHub'} at ${host}`,
-    env,
-    variables,
-    (token) => `token ${token}`,
-  );
-  const client =
-    kind === 'gitea'
-      ? (await import('./gitea.ts')).openGitea(connection, server, repository)
-      : (await import('./github.ts')).openGitHub(
-          await loadPackage('@octokit/rest', 'GitHub'),
-          connection,
-          server,
-          repository,
-        );
-  return { ...client, gitEnvironment: async () => gitEnvironment(server, connection.token(), env) };
+
+  const variables = [...TOKEN_VARIABLES];
+  if (isUsualHost) variables.push('GITHUB_TOKEN', 'GH_TOKEN');
+  const connection = connect(`GitHub at ${host}`, env, variables, (token) => `token ${token}`);
+
+  const { openGitHub } = await import('./github.ts');
+  return {
+    ...openGitHub(await loadPackage('@octokit/rest', 'GitHub'), connection, server, repository),
+    gitEnvironment: async () => gitEnvironment(server, connection.token(), env),
+  };
+}
+
+async function openGiteaRepository(remoteUrl: string, env: Environment): Promise<ForgeClient> {
+  const { server, repository } = locateRepository(remoteUrl, env);
+  const { host } = new URL(server);
+  const variables = [...TOKEN_VARIABLES, 'GITEA_TOKEN'];
+  const connection = connect(`Gitea at ${host}`, env, variables, (token) => `token ${token}`);
+
+  const { openGitea } = await import('./gitea.ts');
+  return {
+    ...openGitea(connection, server, repository),
+    gitEnvironment: async () => gitEnvironment(server, connection.token(), env),
+  };
 }
 
 async function openGitLabProject(remoteUrl: string, env: Environment): Promise<ForgeClient> {
@@ -90,12 +102,10 @@ async function openGitLabProject(remoteUrl: string, env: Environment): Promise<F
   // that server.
   const isUsualHost =
     hostname === 'gitlab.com' || isLoopback(hostname) || Boolean(env.SKEIN_FORGE_URL);
-  const variables = [
-    'SKEIN_FORGE_TOKEN_FILE',
-    'SKEIN_FORGE_TOKEN',
-    ...(isUsualHost ? ['GITLAB_TOKEN'] : []),
-  ];
+  const variables = [...TOKEN_VARIABLES];
+  if (isUsualHost) variables.push('GITLAB_TOKEN');
   const connection = connect(`GitLab at ${host}`, env, variables, (token) => `Bearer ${token}`);
+
   const { openGitLab } = await import('./gitlab.ts');
   const client = openGitLab(
     await loadPackage('@gitbeaker/core', 'GitLab'),
@@ -115,13 +125,13 @@ async function openGitLabProject(remoteUrl: string, env: Environment): Promise<F
  * `insteadOf` matches every URL that starts with its value, and the longest match wins, so each
  * longer name gets a rule that leaves it as it is.
  */
-function addGitSuffix(remoteUrl: string): string[][] {
+function addGitSuffix(remoteUrl: string): GitSetting[] {
   const bare = remoteUrl.replace(/\/+$/, '');
   if (!/^https?:\/\//i.test(bare) || bare.endsWith('.git')) return [];
   const longer = Array.from(NAME_CHARACTERS, (character) => bare + character);
   return [
     [`url.${bare}.git.insteadOf`, bare],
-    ...longer.map((url) => [`url.${url}.insteadOf`, url]),
+    ...longer.map((url): GitSetting => [`url.${url}.insteadOf`, url]),
   ];
 }
 
@@ -145,6 +155,7 @@ export async function openLinear(options: {
       next: 'use https in SKEIN_LINEAR_URL',
     });
   }
+
   const connection = connect('Linear', env, ['LINEAR_API_KEY_FILE', 'LINEAR_API_KEY'], (key) =>
     key.startsWith('lin_oauth_') ? `Bearer ${key}` : key,
   );
@@ -169,44 +180,9 @@ export function locateRepository(
   env: Environment,
   { isNested = false }: { readonly isNested?: boolean } = {},
 ): { server: string; repository: string } {
-  const scpLike = /^(?:[^@/]+@)?(\[[^\]]+\]|[^:/@]{2,}):(?!\/\/)\/?(.*)$/.exec(remoteUrl.trim());
-  const parsed = URL.parse(scpLike === null ? remoteUrl : `ssh://${scpLike[1]}/${scpLike[2]}`);
-  const remote = parsed?.hostname === '' ? null : parsed;
-  const segments = (remote?.pathname ?? '').replace(/(\.git)?\/*$/, '').split('/');
-  const repository =
-    env.SKEIN_FORGE_REPOSITORY ||
-    (isNested ? nestedPath(remote, env) : segments.slice(-2).join('/'));
-  const names = repository.split('/');
-  if (
-    (isNested ? names.length < 2 : names.length !== 2) ||
-    !names.every((name) => /^(?!\.+$)[\w.-]+$/.test(name))
-  ) {
-    const origin = env.SKEIN_FORGE_REPOSITORY ? 'SKEIN_FORGE_REPOSITORY' : "the remote's URL";
-    throw new ProblemError({
-      kind: 'usage',
-      what: `${origin} does not name a repository`,
-      next: 'set SKEIN_FORGE_REPOSITORY to OWNER/NAME',
-    });
-  }
-  let url: URL | null = null;
-  if (env.SKEIN_FORGE_URL) {
-    url = parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL);
-  } else if (remote?.protocol === 'http:' || remote?.protocol === 'https:') {
-    const isOtherProject = isNested && segments.slice(-names.length).join('/') !== repository;
-    url = new URL(
-      remote.origin + (isOtherProject ? '' : segments.slice(0, -names.length).join('/')),
-    );
-    if (url.protocol === 'http:' && !isLoopback(url.hostname)) {
-      const next = `use an https remote, or set SKEIN_FORGE_URL=${url.href} to allow it`;
-      throw new ProblemError({
-        kind: 'usage',
-        what: `the token would travel to ${url.host} unencrypted`,
-        next,
-      });
-    }
-  } else if (remote !== null) {
-    url = URL.parse(`https://${remote.hostname}`);
-  }
+  const remote = parseRemote(remoteUrl);
+  const repository = repositoryName(remote, env, isNested);
+  const url = serverUrl(remote, repository, env, isNested);
   if (url === null) {
     throw new ProblemError({
       kind: 'usage',
@@ -214,11 +190,69 @@ export function locateRepository(
       next: 'set SKEIN_FORGE_URL to the address of the forge',
     });
   }
+
   const origin = url.origin.replace(
     /^https:\/\/(?:ssh|altssh|www|api)\.(github|gitlab)\.com$/,
     'https://$1.com',
   );
   return { server: origin + serverPath(url), repository };
+}
+
+/** Parses a URL or an address such as `git@host:owner/name`. Null if the remote has no host. */
+function parseRemote(remoteUrl: string): URL | null {
+  const scpLike = /^(?:[^@/]+@)?(\[[^\]]+\]|[^:/@]{2,}):(?!\/\/)\/?(.*)$/.exec(remoteUrl.trim());
+  const url = URL.parse(scpLike === null ? remoteUrl : `ssh://${scpLike[1]}/${scpLike[2]}`);
+  return url?.hostname === '' ? null : url;
+}
+
+function repositoryName(remote: URL | null, env: Environment, isNested: boolean): string {
+  let repository: string;
+  if (env.SKEIN_FORGE_REPOSITORY) repository = env.SKEIN_FORGE_REPOSITORY;
+  else if (isNested) repository = nestedPath(remote, env);
+  else repository = remotePath(remote).split('/').slice(-2).join('/');
+
+  const names = repository.split('/');
+  const hasValidDepth = isNested ? names.length >= 2 : names.length === 2;
+  if (hasValidDepth && names.every((name) => /^(?!\.+$)[\w.-]+$/.test(name))) return repository;
+
+  const origin = env.SKEIN_FORGE_REPOSITORY ? 'SKEIN_FORGE_REPOSITORY' : "the remote's URL";
+  throw new ProblemError({
+    kind: 'usage',
+    what: `${origin} does not name a repository`,
+    next: 'set SKEIN_FORGE_REPOSITORY to OWNER/NAME',
+  });
+}
+
+/** Null if neither the environment nor the remote names a server. */
+function serverUrl(
+  remote: URL | null,
+  repository: string,
+  env: Environment,
+  isNested: boolean,
+): URL | null {
+  if (env.SKEIN_FORGE_URL) return parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL);
+  if (remote === null) return null;
+  const isHttp = remote.protocol === 'http:' || remote.protocol === 'https:';
+  if (!isHttp) return URL.parse(`https://${remote.hostname}`);
+
+  // What precedes the repository's name in the path is the server's prefix.
+  const segments = remotePath(remote).split('/');
+  const depth = repository.split('/').length;
+  const isOtherProject = isNested && segments.slice(-depth).join('/') !== repository;
+  const prefix = isOtherProject ? '' : segments.slice(0, -depth).join('/');
+  const url = new URL(remote.origin + prefix);
+  if (url.protocol === 'http:' && !isLoopback(url.hostname)) {
+    throw new ProblemError({
+      kind: 'usage',
+      what: `the token would travel to ${url.host} unencrypted`,
+      next: `use an https remote, or set SKEIN_FORGE_URL=${url.href} to allow it`,
+    });
+  }
+  return url;
+}
+
+function remotePath(remote: URL | null): string {
+  return (remote?.pathname ?? '').replace(/(\.git)?\/*$/, '');
 }
 
 function serverPath({ pathname }: URL): string {
@@ -230,11 +264,11 @@ function serverPath({ pathname }: URL): string {
  * only HTTP remotes have.
  */
 function nestedPath(remote: URL | null, env: Environment): string {
-  const path = (remote?.pathname ?? '').replace(/(\.git)?\/*$/, '');
-  const isPrefixed = env.SKEIN_FORGE_URL && remote?.protocol.startsWith('http');
-  const prefix = isPrefixed
-    ? `${serverPath(parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL!))}/`
-    : '/';
+  const path = remotePath(remote);
+  let prefix = '/';
+  if (env.SKEIN_FORGE_URL && remote?.protocol.startsWith('http')) {
+    prefix = `${serverPath(parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL))}/`;
+  }
   return path.slice(path.startsWith(prefix) ? prefix.length : 1);
 }
 
@@ -259,6 +293,7 @@ async function openGitHubApp(
       next: "use the App ID or the Client ID from the app's settings",
     });
   }
+
   const [{ openGitHub }, { apiRoot }] = await Promise.all([
     import('./github.ts'),
     import('./github-api.ts'),
@@ -274,6 +309,7 @@ async function openGitHubApp(
       next: `correct ${APP_KEY_FILE}`,
     });
   }
+
   return {
     ...openGitHub(await loadPackage('@octokit/rest', 'GitHub'), connection, server, repository),
     async gitEnvironment() {
@@ -309,7 +345,7 @@ function connect(
   variables: readonly string[],
   header: (token: string) => string,
 ): Connection {
-  const variable = variables.find((each) => env[each]);
+  const variable = variables.find((candidate) => env[candidate]);
   if (variable === undefined) {
     throw new ProblemError({
       kind: 'missing',
@@ -317,12 +353,11 @@ function connect(
       next: `set one of ${variables.join(', ')}`,
     });
   }
+
   const value = env[variable]!;
-  const connection = new Connection(
-    name,
-    { variable, ...(variable === variables[0] ? { file: resolve(value) } : { value }) },
-    header,
-  );
+  const isFile = variable === variables[0];
+  const source = isFile ? { variable, file: resolve(value) } : { variable, value };
+  const connection = new Connection(name, source, header);
   try {
     connection.token();
   } catch (error) {
@@ -358,25 +393,28 @@ function gitEnvironment(
   server: string,
   token: string,
   env: Environment,
-  more: readonly string[][] = [],
+  more: readonly GitSetting[] = [],
 ): Record<string, string> {
-  const inherited = Array.from({ length: Number(env.GIT_CONFIG_COUNT) || 0 }, (_, i) => [
+  const inheritedCount = Number(env.GIT_CONFIG_COUNT) || 0;
+  const inherited = Array.from({ length: inheritedCount }, (_, i): GitSetting => [
     env[`GIT_CONFIG_KEY_${i}`] ?? '',
     env[`GIT_CONFIG_VALUE_${i}`] ?? '',
   ]);
-  const settings = [
+  const settings: GitSetting[] = [
     ...inherited,
     [`http.${server}/.extraHeader`, `Authorization: Basic ${btoa(`x-access-token:${token}`)}`],
     // After a redirect, git would send the header to the new host.
     [`http.${server}/.followRedirects`, 'false'],
     ...more,
   ];
-  return Object.fromEntries([
-    ['GIT_TERMINAL_PROMPT', '0'],
-    ['GIT_CONFIG_COUNT', String(settings.length)],
-    ...settings.flatMap(([key, value], i) => [
-      [`GIT_CONFIG_KEY_${i}`, key],
-      [`GIT_CONFIG_VALUE_${i}`, value],
-    ]),
-  ]) as Record<string, string>;
+
+  const variables: Record<string, string> = {
+    GIT_TERMINAL_PROMPT: '0',
+    GIT_CONFIG_COUNT: String(settings.length),
+  };
+  for (const [i, [key, value]] of settings.entries()) {
+    variables[`GIT_CONFIG_KEY_${i}`] = key;
+    variables[`GIT_CONFIG_VALUE_${i}`] = value;
+  }
+  return variables;
 }

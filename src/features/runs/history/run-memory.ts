@@ -37,7 +37,7 @@ export interface RunFact {
   readonly about: string;
   readonly ms: number;
   readonly text: string;
-  /** For a task that did not land, why its last attempt failed. Otherwise ''. */
+  /** For a task that is not ready, why its last attempt failed. Otherwise ''. */
   readonly failure: string;
 }
 
@@ -51,64 +51,9 @@ export interface PlanningHistory {
 
 /** Extracts the facts of a finished run. */
 export function extractRunFacts({ run, tasks }: RunView): readonly RunFact[] {
-  const facts: RunFact[] = [];
-  const formatMs = (ms: number): string =>
-    ms < 1000 ? `${ms} ms` : `${Math.round(ms / 100) / 10} s`;
-  for (const { check, durationMs: ms, cached } of run.baseline?.verdicts ?? []) {
-    if (!cached && ms > 0) {
-      facts.push({
-        about: `check ${check}`,
-        ms,
-        text: `the check ${check} takes ${formatMs(ms)}`,
-        failure: '',
-      });
-    }
-  }
-  const agents = new Map<string, number[]>();
-  const taskFacts = tasks.flatMap(({ spec, state, attempts }) => {
-    for (const { agent, durationMs } of attempts) {
-      if (durationMs !== null) agents.set(agent, [...(agents.get(agent) ?? []), durationMs]);
-    }
-    const last = attempts.findLast(({ durationMs }) => durationMs !== null);
-    // Only user-written (`given`) tasks get a fact of their own.
-    if (last === undefined || !spec.given) return [];
-    const ms = last.durationMs!;
-    const refusals = attempts.filter(({ outcome }) => outcome === 'refused').length;
-    if (state !== READY) {
-      const failure = last.failure.slice(0, FAILURE_CHARS_MAX);
-      if (failure === '') return [];
-      return [
-        {
-          about: taskSubject(spec),
-          ms,
-          text: last.agent + failureIntro(spec.title) + failure,
-          failure,
-        },
-      ];
-    }
-    const after =
-      refusals === 0
-        ? 'without a rejection'
-        : `after ${refusals} rejected ${refusals === 1 ? 'attempt' : 'attempts'}`;
-    return [
-      {
-        about: taskSubject(spec),
-        ms,
-        text: `${last.agent} finished "${spec.title}" ${after}, in ${formatMs(ms)}`,
-        failure: '',
-      },
-    ];
-  });
-  for (const [agent, all] of agents) {
-    const ms = all.toSorted((a, b) => a - b)[Math.floor(all.length / 2)]!;
-    facts.push({
-      about: `agent ${agent}`,
-      ms,
-      text: `an attempt of ${agent} takes ${formatMs(ms)}`,
-      failure: '',
-    });
-  }
-  return [...facts, ...taskFacts.toSorted((a, b) => b.ms - a.ms).slice(0, TASKS_MAX)];
+  const taskFacts = tasks.flatMap((task) => taskFact(task) ?? []);
+  const longestTasks = taskFacts.toSorted((a, b) => b.ms - a.ms).slice(0, TASKS_MAX);
+  return [...checkFacts(run), ...agentFacts(tasks), ...longestTasks];
 }
 
 /**
@@ -119,6 +64,7 @@ export async function forgetRuns(repository: string): Promise<void> {
   const { home } = repositoryPlaces(repository);
   (await import('../../memory/open.ts')).forgetMemory({ home });
   await rm(proposalsDirectory(home), { recursive: true, force: true });
+
   const last = Math.max(0, ...(await runNumbers(home)));
   if (last === 0) return;
   await mkdir(join(home, 'memory'), { recursive: true, mode: 0o700 });
@@ -134,42 +80,40 @@ export async function loadPlanningHistory(
   tasks: readonly work.TaskSpec[],
 ): Promise<PlanningHistory> {
   if (tasks.length === 0) return { durations: {}, failures: new Map() };
+
   const known = new Map<string, RunFact>();
   let hasTaughtMemories: boolean;
   try {
     const { facts, lastRun, others } = await rememberedFacts(repository);
     hasTaughtMemories = others > 0;
-    for (const each of facts) known.set(each.about, each);
+    for (const fact of facts) known.set(fact.about, fact);
     for (const { view } of await finishedRuns(repository, lastRun)) {
-      for (const each of extractRunFacts(view)) known.set(each.about, each);
+      for (const fact of extractRunFacts(view)) known.set(fact.about, fact);
     }
   } catch {
     // `skein memory` reports why the memory cannot be read.
     return { durations: {}, failures: new Map() };
   }
-  const durationsByName = (kind: string): Record<string, number> =>
-    Object.fromEntries(
-      [...known.values()].flatMap(({ about, ms }) =>
-        about.startsWith(kind) ? [[about.slice(kind.length), ms]] : [],
-      ),
-    );
-  const taskFacts = tasks.flatMap((task) => {
+
+  const taskDurations: [id: string, ms: number][] = [];
+  const failures = new Map<string, string>();
+  for (const task of tasks) {
     const fact = known.get(taskSubject(task));
-    return fact === undefined ? [] : [{ id: task.id, title: task.title, fact }];
-  });
-  return {
-    hasTaughtMemories,
-    durations: {
-      checks: durationsByName('check '),
-      agents: durationsByName('agent '),
-      tasks: Object.fromEntries(taskFacts.map(({ id, fact }) => [id, fact.ms])),
-    },
-    failures: new Map(
-      taskFacts.flatMap(({ id, title, fact }) =>
-        fact.failure === '' ? [] : [[id, failureReason(fact, title)]],
-      ),
-    ),
+    if (fact === undefined) continue;
+    taskDurations.push([task.id, fact.ms]);
+    if (fact.failure !== '') failures.set(task.id, failureReason(fact, task.title));
+  }
+
+  const durationsByName = (prefix: string): Record<string, number> => {
+    const facts = [...known.values()].filter(({ about }) => about.startsWith(prefix));
+    return Object.fromEntries(facts.map(({ about, ms }) => [about.slice(prefix.length), ms]));
   };
+  const durations = {
+    checks: durationsByName('check '),
+    agents: durationsByName('agent '),
+    tasks: Object.fromEntries(taskDurations),
+  };
+  return { hasTaughtMemories, durations, failures };
 }
 
 /**
@@ -179,22 +123,76 @@ export async function loadPlanningHistory(
 export async function rememberRuns(repository: string): Promise<number> {
   const { home } = repositoryPlaces(repository);
   const { lastRun } = await rememberedFacts(repository);
-  const runs = (await finishedRuns(repository, lastRun)).filter(
-    ({ view }) => extractRunFacts(view).length > 0,
-  );
-  if (runs.length === 0) {
+  const finished = await finishedRuns(repository, lastRun);
+  const runs = finished.filter(({ view }) => extractRunFacts(view).length > 0);
+  const newest = runs.at(-1);
+  if (newest === undefined) {
     await markLearned(home, lastRun);
     return 0;
   }
+
   const { openMemory } = await import('../../memory/open.ts');
   const openedMemory = await openMemory({ home, agent: AUTHOR, brief: true });
   try {
     for (const { run, view } of runs) await storeFacts(openedMemory, run, extractRunFacts(view));
-    await markLearned(home, Number(runs.at(-1)!.run));
+    await markLearned(home, Number(newest.run));
     return runs.length;
   } finally {
     await openedMemory.close();
   }
+}
+
+function checkFacts({ baseline }: work.RunRecord): RunFact[] {
+  const facts: RunFact[] = [];
+  for (const { check, durationMs: ms, cached } of baseline?.verdicts ?? []) {
+    if (!cached && ms > 0) {
+      const text = `the check ${check} takes ${formatMs(ms)}`;
+      facts.push({ about: `check ${check}`, ms, text, failure: '' });
+    }
+  }
+  return facts;
+}
+
+/** The median duration of each agent's attempts. */
+function agentFacts(tasks: RunView['tasks']): RunFact[] {
+  const durationsByAgent = new Map<string, number[]>();
+  for (const { agent, durationMs } of tasks.flatMap((task) => task.attempts)) {
+    if (durationMs === null) continue;
+    durationsByAgent.set(agent, [...(durationsByAgent.get(agent) ?? []), durationMs]);
+  }
+
+  return [...durationsByAgent].map(([agent, durations]) => {
+    const ms = durations.toSorted((a, b) => a - b)[Math.floor(durations.length / 2)]!;
+    const text = `an attempt of ${agent} takes ${formatMs(ms)}`;
+    return { about: `agent ${agent}`, ms, text, failure: '' };
+  });
+}
+
+/** How a task ended. Only user-written (`given`) tasks get a fact of their own. */
+function taskFact({ spec, state, attempts }: work.TaskRecord): RunFact | null {
+  const last = attempts.findLast(({ durationMs }) => durationMs !== null);
+  if (last?.durationMs == null || !spec.given) return null;
+  const about = taskSubject(spec);
+  const ms = last.durationMs;
+
+  if (state !== READY) {
+    const failure = last.failure.slice(0, FAILURE_CHARS_MAX);
+    if (failure === '') return null;
+    return { about, ms, text: last.agent + failureIntro(spec.title) + failure, failure };
+  }
+
+  const rejections = attempts.filter(({ outcome }) => outcome === 'refused').length;
+  const text = `${last.agent} finished "${spec.title}" ${describeRejections(rejections)}, in ${formatMs(ms)}`;
+  return { about, ms, text, failure: '' };
+}
+
+function describeRejections(count: number): string {
+  if (count === 0) return 'without a rejection';
+  return count === 1 ? 'after 1 rejected attempt' : `after ${count} rejected attempts`;
+}
+
+function formatMs(ms: number): string {
+  return ms < 1000 ? `${ms} ms` : `${Math.round(ms / 100) / 10} s`;
 }
 
 /**
@@ -202,8 +200,12 @@ export async function rememberRuns(repository: string): Promise<number> {
  * entries were erased would be learned again.
  */
 async function markLearned(home: string, run: number): Promise<void> {
-  if (run <= Number(await readFile(lastLearnedRunFile(home), 'utf8').catch(() => '0'))) return;
+  if (run <= (await readLastLearnedRun(home))) return;
   await writeFile(lastLearnedRunFile(home), String(run));
+}
+
+async function readLastLearnedRun(home: string): Promise<number> {
+  return Number(await readFile(lastLearnedRunFile(home), 'utf8').catch(() => '0'));
 }
 
 async function storeFacts(
@@ -211,11 +213,9 @@ async function storeFacts(
   run: string,
   facts: readonly RunFact[],
 ): Promise<void> {
-  const known = new Map(
-    openedMemory
-      .engrams()
-      .flatMap((each) => (each.tags.includes(TAG) ? [[each.subject, each.id]] : [])),
-  );
+  const entries = openedMemory.engrams().filter(({ tags }) => tags.includes(TAG));
+  const idsBySubject = new Map(entries.map(({ subject, id }) => [subject, id]));
+
   for (const { about, ms, text, failure } of facts) {
     const content = {
       text,
@@ -224,10 +224,9 @@ async function storeFacts(
       object: String(ms),
       tags: [TAG, `run ${run}`],
     };
-    const id = known.get(about);
-    await (id === undefined
-      ? openedMemory.say(memory.LearnIntent, content)
-      : openedMemory.say(memory.ReviseIntent, { id, ...content }));
+    const id = idsBySubject.get(about);
+    if (id === undefined) await openedMemory.say(memory.LearnIntent, content);
+    else await openedMemory.say(memory.ReviseIntent, { id, ...content });
   }
 }
 
@@ -238,9 +237,10 @@ async function rememberedFacts(repository: string): Promise<{
   readonly others: number;
 }> {
   const { home } = repositoryPlaces(repository);
-  const lastLearned = Number(await readFile(lastLearnedRunFile(home), 'utf8').catch(() => '0'));
+  const lastLearned = await readLastLearnedRun(home);
   // Avoids loading the memory module.
   if (!hasMemory(home)) return { facts: [], lastRun: lastLearned, others: 0 };
+
   const { committedRecords } = await import('../../memory/open.ts');
   const all = committedRecords({ home })
     .filter(({ table }) => table === memory.ENGRAM_TABLE)
@@ -249,16 +249,15 @@ async function rememberedFacts(repository: string): Promise<{
   const runs = entries.flatMap(({ tags }) =>
     tags.map((tag) => Number(/^run ([1-9]\d*)$/.exec(tag)?.[1] ?? 0)),
   );
-  const facts = entries
-    .filter(
-      ({ changed, archived, subject }) =>
-        changed > Date.now() - FACT_LIFETIME_MS && !archived && subject !== null,
-    )
-    .map(({ subject, object, text, relation }) => {
-      // Only the task's title tells where the reason starts.
-      const failure = relation === 'failed' ? text : '';
-      return { about: subject!, ms: Number(object), text, failure };
-    });
+
+  const facts: RunFact[] = [];
+  for (const { subject, object, text, relation, changed, archived } of entries) {
+    const isCurrent = changed > Date.now() - FACT_LIFETIME_MS && !archived;
+    if (!isCurrent || subject === null) continue;
+    // Only the task's title tells where the reason starts.
+    const failure = relation === 'failed' ? text : '';
+    facts.push({ about: subject, ms: Number(object), text, failure });
+  }
   return { facts, lastRun: Math.max(lastLearned, ...runs), others: all.length - entries.length };
 }
 
@@ -271,11 +270,9 @@ async function finishedRuns(
   after: number,
 ): Promise<readonly { readonly run: string; readonly view: RunView }[]> {
   const places = repositoryPlaces(repository);
-  const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
-  const runs = names
-    .filter((name) => /^[1-9]\d{0,8}$/.test(name) && Number(name) > after)
-    .toSorted((a, b) => Number(a) - Number(b));
-  return runs.slice(-RUNS_MAX).flatMap((run) => {
+  const numbers = (await runNumbers(places.home)).filter((number) => number > after);
+  const runs = numbers.slice(-RUNS_MAX).map(String);
+  return runs.flatMap((run) => {
     if (!existsSync(places.store(run))) return [];
     const view = viewFromRecords(readStore(places.store(run)).records);
     return view?.run.phase === 'finished' ? [{ run, view }] : [];

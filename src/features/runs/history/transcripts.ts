@@ -70,14 +70,9 @@ export class RunTranscripts {
    */
   read(key: TranscriptKey, agent: string): Transcript | null {
     const path = transcriptPath(this.#places, this.#run, key);
-    return existsSync(path)
-      ? this.#readNewEvents(path, {
-          task: key.task,
-          fence: key.fence,
-          role: key.role === 'reviewer' ? 'reviewer' : 'agent',
-          agent,
-        })
-      : null;
+    if (!existsSync(path)) return null;
+    const role = key.role === 'reviewer' ? 'reviewer' : 'agent';
+    return this.#readNewEvents(path, { task: key.task, fence: key.fence, role, agent });
   }
 
   /**
@@ -86,12 +81,16 @@ export class RunTranscripts {
    */
   *readNew(task: string | null, alsoEnded: boolean): Generator<Transcript> {
     const directory = transcriptDirectory(this.#places, this.#run);
-    const wanted = task === null ? null : taskSlug(task);
-    for (const name of existsSync(directory) ? readdirSync(directory) : []) {
+    const wantedSlug = task === null ? null : taskSlug(task);
+    if (!existsSync(directory)) return;
+
+    for (const name of readdirSync(directory)) {
       const named = parseTranscriptName(name);
+      if (named === null) continue;
+      if (wantedSlug !== null && named.slug !== wantedSlug) continue;
       const path = join(directory, name);
-      if (named === null || (wanted !== null && named.slug !== wanted)) continue;
       if (!alsoEnded && this.#followed.get(path)?.hasEnded === true) continue;
+
       const transcript = this.#readNewEvents(path, {
         task: task ?? named.slug,
         fence: named.fence,
@@ -110,7 +109,8 @@ export class RunTranscripts {
     let reader: TranscriptReader | undefined;
     return () => {
       try {
-        return (reader ??= recentReader(transcriptPath(this.#places, this.#run, key))).read();
+        reader ??= recentReader(transcriptPath(this.#places, this.#run, key));
+        return reader.read();
       } catch {
         return []; // progress and reports work without the transcript; `skein logs` shows the error
       }
@@ -125,12 +125,14 @@ export class RunTranscripts {
     const path = transcriptPath(this.#places, this.#run, key);
     const size = statSync(path, { throwIfNoEntry: false })?.size;
     if (size === undefined) return null;
+
     for (let bytes = PAGE_BYTES; ; bytes *= 2) {
       const start = from === 'end' ? Math.max(0, size - bytes) : from;
       const reader = new TranscriptReader(path, start);
       const events = reader.read(bytes);
       const hasMore = start + bytes < size;
-      if (events.length > 0 || (from === 'end' ? start === 0 : !hasMore)) {
+      const canGrow = from === 'end' ? start > 0 : hasMore;
+      if (events.length > 0 || !canGrow) {
         return { events, earlier: start > 0, next: hasMore ? reader.offset : null };
       }
     }
@@ -149,12 +151,14 @@ export class RunTranscripts {
       hasEnded: false,
     };
     this.#followed.set(path, followed);
+
     const events = followed.reader.read();
     const start = events.find(({ type }) => type === 'start');
     if (start !== undefined) {
       followed.header = { ...followed.header, task: start.task ?? header.task, agent: start.text };
     }
-    if (events.length > 0) followed.hasEnded = events.at(-1)!.type === 'end';
+    const last = events.at(-1);
+    if (last !== undefined) followed.hasEnded = last.type === 'end';
     return { ...followed.header, events };
   }
 }
@@ -163,18 +167,9 @@ export class RunTranscripts {
  * Called on a remote worker. Removes the attempt's transcript and returns its bytes, to be sent to
  * the run's machine.
  */
-export function takeTranscript({
-  repository,
-  run,
-  task,
-  fence: attemptNumber,
-  role,
-}: work.AgentPayload): Buffer {
-  const path = transcriptPath(repositoryPlaces(repository), run, {
-    task: task.id,
-    fence: attemptNumber,
-    role,
-  });
+export function takeTranscript(payload: work.AgentPayload): Buffer {
+  const places = repositoryPlaces(payload.repository);
+  const path = transcriptPath(places, payload.run, transcriptKey(payload));
   if (!existsSync(path)) return Buffer.alloc(0);
   const bytes = readFileSync(path);
   rmSync(path);
@@ -182,20 +177,18 @@ export function takeTranscript({
 }
 
 /** Called on the run's machine. Stores what `takeTranscript` returned on a worker. */
-export function keepTranscript(
-  { repository, run, task, fence: attemptNumber, role }: work.AgentPayload,
-  bytes: Buffer,
-): void {
+export function keepTranscript(payload: work.AgentPayload, bytes: Buffer): void {
   if (bytes.length === 0) return;
+  const { repository, run } = payload;
   const places = repositoryPlaces(repository);
   try {
     mkdirSync(transcriptDirectory(places, run), { recursive: true, mode: 0o700 });
-    appendFileSync(
-      transcriptPath(places, run, { task: task.id, fence: attemptNumber, role }),
-      bytes,
-      { mode: 0o600 },
-    );
+    appendFileSync(transcriptPath(places, run, transcriptKey(payload)), bytes, { mode: 0o600 });
   } catch {
     // A full disk must not make the attempt fail. `skein logs` reports the missing transcript.
   }
+}
+
+function transcriptKey({ task, fence: attemptNumber, role }: work.AgentPayload): TranscriptKey {
+  return { task: task.id, fence: attemptNumber, role };
 }

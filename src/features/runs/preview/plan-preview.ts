@@ -75,33 +75,23 @@ export async function planPreview(
     (await configuredServers(tree, settings)) ??
     (await detectServers(tree, task.spec.directory ?? '', await changedFiles()));
   const processes = asProcesses(servers, settings.port);
-  const detected = servers.flatMap(({ role, directory }) =>
-    role === undefined || role === 'workspaces' ? [] : directory,
-  );
+  const detectedDirectories = servers
+    .filter(({ role }) => role !== undefined && role !== 'workspaces')
+    .map(({ directory }) => directory);
 
   const job = projectJob(spec.checks, spec.access);
-  const isMigrated = job?.before.some(({ command }) => appliesMigrations(command)) === true;
-  const migrations = servers.flatMap(({ migrate, directory }) =>
-    isMigrated || !migrate ? [] : { command: migrate, directory },
-  );
-  // The framework's migrations run only where every database that they can reach is the preview's
-  // own.
-  const isIsolated = spec.sandbox === 'full' && (spec.access?.services.length ?? 0) === 0;
-  const notes = spec.sandbox === 'none' ? [NO_SANDBOX] : [];
-  if (spec.sandbox !== 'full' && job !== undefined && !isMigrated) notes.push(NO_CI_STEPS);
-  for (const { command } of isIsolated ? [] : migrations) {
-    notes.push(
-      `\`${command}\` is not run, because it could reach your own database; to run it, add it to preview in skein.yaml`,
-    );
-  }
+  const { migrations, notes } = planMigrations(spec, job, servers);
+  if (spec.sandbox === 'none') notes.unshift(NO_SANDBOX);
 
   const has = ({ directory }: Step, file: string): boolean =>
     tree.treeFiles.includes(posix.join(directory, file));
-  const python = processes.find((each) => PYTHON_MANIFESTS.some((file) => has(each, file)));
+  const page = processes[0]!;
+  const python = processes.find((step) => PYTHON_MANIFESTS.some((file) => has(step, file)));
+  const builds = await workspaceBuilds(tree, detectedDirectories);
   return {
-    steps: [...(await workspaceBuilds(tree, detected)), ...(isIsolated ? migrations : [])],
+    steps: [...builds, ...migrations],
     processes,
-    directory: (python ?? processes[0]!).directory,
+    directory: (python ?? page).directory,
     spec,
     commit,
     job: job && withRequiredMigrations(job),
@@ -110,8 +100,36 @@ export async function planPreview(
     // As for the checks, only dependencies that a person has approved or allowed are downloaded.
     installOnline:
       task.state === READY && view.tasks.some(({ installOnline }) => installOnline === true),
-    isDjango: has(processes[0]!, 'manage.py'),
+    isDjango: has(page, 'manage.py'),
   };
+}
+
+/** The frameworks' migrations that the preview runs, and a note for each one that is left out. */
+function planMigrations(
+  spec: PreviewPlan['spec'],
+  job: work.CheckJob | undefined,
+  servers: readonly Server[],
+): { migrations: Step[]; notes: string[] } {
+  const migrations: Step[] = [];
+  const notes: string[] = [];
+  const isMigratedByCi = job?.before.some(({ command }) => appliesMigrations(command)) === true;
+  if (isMigratedByCi) return { migrations, notes };
+  if (spec.sandbox !== 'full' && job !== undefined) notes.push(NO_CI_STEPS);
+
+  // The framework's migrations run only where every database that they can reach is the preview's
+  // own.
+  const isIsolated = spec.sandbox === 'full' && (spec.access?.services.length ?? 0) === 0;
+  for (const { migrate: command, directory } of servers) {
+    if (!command) continue;
+    if (isIsolated) {
+      migrations.push({ command, directory });
+    } else {
+      notes.push(
+        `\`${command}\` is not run, because it could reach your own database; to run it, add it to preview in skein.yaml`,
+      );
+    }
+  }
+  return { migrations, notes };
 }
 
 /** An application on a half-migrated database would misrepresent the change. */
@@ -130,19 +148,17 @@ function withRequiredMigrations(job: work.CheckJob): work.CheckJob {
  */
 function asProcesses(servers: readonly Server[], pagePort: number | undefined): PreviewProcess[] {
   const taken = new Set<number | undefined>([pagePort, ...servers.map(({ port }) => port)]);
-  return servers.map(({ command, directory, role, usualPort, port: named }, index) => {
-    let port = (index === 0 ? pagePort : undefined) ?? named;
+  return servers.map(({ command, directory, role, usualPort, port: ownPort }, index) => {
+    const servesPage = index === 0;
+    let port = servesPage ? (pagePort ?? ownPort) : ownPort;
     if (port === undefined && usualPort !== undefined && servers.length > 1) {
       port = usualPort;
       while (taken.has(port)) port += 1;
       taken.add(port);
     }
-    return {
-      command,
-      directory,
-      port,
-      isServer: index === 0 || port !== undefined || role === 'api',
-    };
+
+    const isServer = servesPage || port !== undefined || role === 'api';
+    return { command, directory, port, isServer };
   });
 }
 
@@ -153,7 +169,8 @@ async function configuredServers(
 ): Promise<Server[] | null> {
   const { processes, command, directory, port } = settings;
   if (processes === undefined) {
-    return (command ?? directory) === undefined ? null : [await configuredServer(tree, settings)];
+    if ((command ?? directory) === undefined) return null;
+    return [await configuredServer(tree, settings)];
   }
   if ((command ?? directory ?? port) !== undefined) {
     throw new ProblemError({
@@ -162,10 +179,11 @@ async function configuredServers(
       next: 'move that into the list, whose first process serves the page',
     });
   }
+
   const servers: Server[] = [];
-  for (const each of processes) {
-    const server = await configuredServer(tree, each);
-    servers.push({ ...server, port: each.port ?? server.port });
+  for (const configured of processes) {
+    const server = await configuredServer(tree, configured);
+    servers.push({ ...server, port: configured.port ?? server.port });
   }
   return servers;
 }
@@ -180,7 +198,9 @@ async function configuredServer(tree: ReadTree, settings: ProcessSettings): Prom
       next: 'correct that directory under preview in skein.yaml',
     });
   }
-  const found = command === undefined ? await detectIn(tree, directory) : { command, directory };
+  if (command !== undefined) return { command, directory };
+
+  const found = await detectIn(tree, directory);
   if (found === null) {
     throw new ProblemError({
       kind: 'missing',
