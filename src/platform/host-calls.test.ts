@@ -159,6 +159,38 @@ test('without onFailed, a store that fails for good rejects the waiting call and
   );
 });
 
+/** Opens a host whose store has `error` from now until `recover` is called. */
+async function openFailing(error, onStoreFailed = () => {}) {
+  warnings();
+  let isFailing = false;
+  const fail = (done) => setImmediate(() => (done(error, null), onStoreFailed()));
+  const seal = (store) =>
+    new Proxy(store, {
+      get(target, key) {
+        if (isFailing && key === 'commit') return (_commit, done) => fail(done);
+        if (isFailing && key === 'open') return fail;
+        return typeof target[key] === 'function' ? target[key].bind(target) : target[key];
+      },
+    });
+  const host = await open({ seal });
+  isFailing = true;
+  return { host, recover: () => (isFailing = false) };
+}
+
+test("a full disk rejects calls with disk-full, whatever the store's message is", async () => {
+  const { host, recover } = await openFailing(new StoreError('full', 'no space'));
+  const diskFull = { code: 'disk-full', message: 'no space' };
+  await expect(host.say(Note, { items: [] })).rejects.toMatchObject(diskFull);
+  await expect(host.say(Note, { items: [] })).rejects.toMatchObject(diskFull);
+  recover();
+});
+
+test('a call is retried while a database server has no space', async () => {
+  const full = Object.assign(new StoreError('full', 'no space'), { isFromServer: true });
+  const { host, recover } = await openFailing(full, () => recover());
+  expect(await host.say(Note, { items: [1] })).toBe(1);
+});
+
 test("a host's methods throw InvalidOptionError for an unknown actor or an argument of the wrong type", async () => {
   const host = await open();
   for (const call of [

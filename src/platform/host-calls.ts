@@ -204,7 +204,7 @@ export class HostCalls {
     const onAcknowledged = (refusal: Refusal | null, result: Json = null): void => {
       this.#unanswered.delete(reject);
       if (refusal === null || refusal.reason === 'duplicate') return resolve(result);
-      if (/^the disk of .* is full \(/s.test(refusal.detail)) {
+      if (refusal.isDiskFull === true) {
         return reject(new StorageError(refusal.detail, { code: 'disk-full' }));
       }
       const isBusy = refusal.reason === 'unavailable' || refusal.reason === 'overloaded';

@@ -284,10 +284,10 @@ export class Host {
 
   /** Why the host cannot accept the input with this name now, or null. */
   #findRefusal(name: () => string): Delivered | null {
-    if (this.#diskFull !== null) return refused('unavailable', this.#diskFull.message);
+    if (this.#diskFull !== null) return { ok: false, refusal: storeRefusal(this.#diskFull) };
     const refusal = this.#storeFailures.whyRefused(name);
     if (refusal !== null) return refused('invalid', `the store refuses this message: ${refusal}`);
-    if (this.#phase === 'waiting') return refused('unavailable', this.#storeError!.message);
+    if (this.#phase === 'waiting') return { ok: false, refusal: storeRefusal(this.#storeError!) };
     if (this.#phase === 'open') return null;
     return refused(
       'unavailable',
@@ -588,7 +588,7 @@ export class Host {
       this.#options.telemetry.measure('skein_host_disk_full_total', 1);
       this.#failQueries();
     }
-    this.#current.intake.refuseAll({ reason: 'unavailable', detail: error.message });
+    this.#current.intake.refuseAll(storeRefusal(error));
   }
 
   #fail(error: Error): void {
@@ -605,6 +605,11 @@ export class Host {
     });
     this.#options.onFailed(error);
   }
+}
+
+function storeRefusal({ code, message, isFromServer }: StoreError): Refusal {
+  const refusal: Refusal = { reason: 'unavailable', detail: message };
+  return code === 'full' && !isFromServer ? { ...refusal, isDiskFull: true } : refusal;
 }
 
 function asError(thrown: unknown): Error {

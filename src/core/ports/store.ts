@@ -65,6 +65,8 @@ export class StoreError extends SkeinError {
 
   /** The store works, but has refused the data of this request. */
   readonly isRefusal: boolean;
+  /** The store is on a database server, so no disk or lock of this machine is the cause. */
+  readonly isFromServer: boolean = false;
 
   constructor(
     code: StoreError['code'],

@@ -29,6 +29,8 @@ export interface Refusal {
   readonly reason: RefusalReason;
   /** A readable explanation of what happened and what to do next. It is never parsed. */
   readonly detail: string;
+  /** Set by a host for a sender in its own process: the disk of its local store is full. */
+  readonly isDiskFull?: true;
 }
 
 export function isRetryable(reason: RefusalReason): boolean {

@@ -11,7 +11,7 @@ import { fullJitter } from '../../core/structures/retry.ts';
 import { malformedUrl, parseAddress, type StoreAddress } from './address.ts';
 import { Connector } from './connector.ts';
 import { findDropped } from './dropped-connections.ts';
-import { databaseError, isConnectionLimit, OutageError } from './errors.ts';
+import { databaseError, isCertificateError, isConnectionLimit, OutageError } from './errors.ts';
 import { Primary, sever } from './primary.ts';
 import { isRestoreError } from './restore-sql.ts';
 import { type Listener, type Prepared, DatabaseSession } from './session.ts';
@@ -399,5 +399,6 @@ export class Database implements Queryable {
 /** Reports each server's answer. */
 function combineOutages(errors: readonly StoreError[]): StoreError {
   const { cause } = errors.find(isRestoreError) ?? errors[0]!;
-  return new OutageError([...new Set(errors.map(({ message }) => message))].join('; '), cause);
+  const answers = new Set(errors.map(({ message }) => message));
+  return new OutageError([...answers].join('; '), cause, errors.some(isCertificateError));
 }

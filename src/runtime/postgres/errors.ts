@@ -14,6 +14,7 @@ const CONNECTION_LIMIT = /^(53300 |08P01 no more connections)/;
  * options and size limits.
  */
 const REFUSAL = /^(22|23|27|44|54|P0)\w{3} /;
+const TLS_FAILURE = /^(\w*CERT|UNABLE_TO_|ERR_(TLS|SSL)_)/;
 const DENIED = 'denied a permission: the user needs';
 
 /**
@@ -72,11 +73,7 @@ const KNOWN: readonly Known[] = [
   [/^(SK001 |42883 .*require_erasures)/, 'busy', 'may have been restored'],
   [/^XX00[12] /, 'corrupt', 'reports damaged data'],
   [REFUSAL, 'failed', 'refused the data'],
-  [
-    /^(\w*CERT|UNABLE_TO_|ERR_(TLS|SSL)_)/,
-    'failed',
-    'could not be reached over TLS: check the certificates',
-  ],
+  [TLS_FAILURE, 'failed', 'could not be reached over TLS: check the certificates'],
   [/^ENOENT /, 'failed', 'needs a file that does not exist'],
   [/^E[A-Z_]+ /, 'busy', 'cannot be reached: check that it runs, and its address'],
   [
@@ -86,14 +83,36 @@ const KNOWN: readonly Known[] = [
   ],
 ];
 
+interface Causes {
+  readonly cause?: unknown;
+  readonly isRefusal?: boolean;
+  readonly isCertificateFailure?: boolean;
+}
+
+/** A failure of a store in PostgreSQL. */
+export class PostgresError extends StoreError {
+  override readonly isFromServer: boolean = true;
+  /** The TLS handshake or the login has failed over a certificate. */
+  readonly isCertificateFailure: boolean;
+
+  constructor(code: StoreError['code'], message: string, causes: Causes = {}) {
+    super(code, message, causes);
+    this.isCertificateFailure = causes.isCertificateFailure ?? false;
+  }
+}
+
 /**
  * The database cannot be used at present. Other errors with the code `busy` mean that something is
  * locked.
  */
-export class OutageError extends StoreError {
-  constructor(message: string, cause?: unknown) {
-    super('busy', message, { cause });
+export class OutageError extends PostgresError {
+  constructor(message: string, cause?: unknown, isCertificateFailure = false) {
+    super('busy', message, { cause, isCertificateFailure });
   }
+}
+
+export function isCertificateError(error: unknown): error is PostgresError {
+  return error instanceof PostgresError && error.isCertificateFailure;
 }
 
 export function isOutage(error: unknown): boolean {
@@ -109,8 +128,11 @@ export function databaseError(server: string, cause: unknown): StoreError {
       : ([null, 'busy', 'did not answer'] as const);
   const [, code, what] = KNOWN.find(([pattern]) => pattern.test(text)) ?? otherwise;
   const message = `PostgreSQL at ${server} ${what} (${errorMessage(cause) || text.trim()})`;
-  if (code === 'busy') return new OutageError(message, cause);
-  return new StoreError(code, message, { cause, isRefusal: REFUSAL.test(text) });
+  // A server that rejects the client's certificate says so only in its message.
+  const isCertificateFailure = TLS_FAILURE.test(text) || text.includes('certificate');
+  if (code === 'busy') return new OutageError(message, cause, isCertificateFailure);
+  const isRefusal = REFUSAL.test(text);
+  return new PostgresError(code, message, { cause, isRefusal, isCertificateFailure });
 }
 
 /** Whether the server, the role, the database or a pooler has reached its connection limit. */

@@ -4,7 +4,7 @@
  */
 export { Database, type DatabaseOptions, type Queryable } from './database.ts';
 export { checkEncoding, missingPrivileges, trialCommit } from './trial-commit.ts';
-export { isOutage, OutageError } from './errors.ts';
+export { isCertificateError, isOutage, OutageError } from './errors.ts';
 export { SERVER_SQL } from './session.ts';
 export { migrate } from './migrate.ts';
 export {

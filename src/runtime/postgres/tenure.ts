@@ -13,6 +13,7 @@ import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { ledgerWriter } from '../embedded/store/packing.ts';
 import type { Tenure } from './commit-group.ts';
 import type { Database, Queryable } from './database.ts';
+import { PostgresError } from './errors.ts';
 import { readLedger } from './records.ts';
 
 export interface LogicalHost {
@@ -73,7 +74,7 @@ export async function takeOver(
     [realm, host, name, Buffer.from(emptyMerkleRoot(sha256))],
   )) as [HostRow];
   if (!((await mayOpen?.(transaction)) ?? (row.holder === null || row.holder === holder))) {
-    throw new StoreError(
+    throw new PostgresError(
       'busy',
       `${realm}/${name} in PostgreSQL at ${database.name} is held by another process`,
     );

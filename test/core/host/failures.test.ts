@@ -84,7 +84,7 @@ describe('a full disk', () => {
     const { a, host, disk, pass, tell } = start(true);
     tell(1, Work);
     disk.isFull = true;
-    const rejected = { reason: 'unavailable', detail: 'the disk is full' };
+    const rejected = { reason: 'unavailable', detail: 'the disk is full', isDiskFull: true };
     expect(tell(2).refusal).toEqual(rejected);
     expect(tell(3).refusal).toEqual(rejected);
     const errors: unknown[] = [];

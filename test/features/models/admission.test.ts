@@ -172,3 +172,13 @@ it('skein models serve explains what is wrong with an invalid --kv-budget or --w
     /^4 the model server .* does not report the size of its KV cache/,
   );
 });
+
+it('suggests --kv-budget for a server without a budget, and --listen for a port in use', async () => {
+  const { url } = await server();
+  const next = async (...args: string[]) => {
+    const { stdout } = await runInProcess(process.cwd(), ['models', 'serve', url, ...args]);
+    return JSON.parse(stdout).next;
+  };
+  expect(await next('--listen', '0', '--kv-budget', 'auto')).toMatch(/ --kv-budget 131072$/);
+  expect(await next('--listen', new URL(url).port)).toMatch(/ --listen 0$/);
+});

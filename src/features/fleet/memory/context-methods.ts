@@ -282,11 +282,8 @@ export function callerFromContext(
  * use up one of the message's attempts.
  */
 function rethrowMarkingStorage(error: unknown): never {
-  for (let one = error; one instanceof Error; one = one.cause) {
-    if (
-      STORAGE_CODES.has((one as NodeJS.ErrnoException).code) ||
-      /\bis full \(/.test(one.message)
-    ) {
+  for (let cause = error; cause instanceof Error; cause = cause.cause) {
+    if (STORAGE_CODES.has((cause as NodeJS.ErrnoException).code)) {
       throw asStorageFailure(error as Error);
     }
   }

@@ -129,9 +129,8 @@ export async function serveModels(options: ProxyOptions): Promise<ModelProxy> {
   await proxy.checkHealth();
   const [serverWithoutBudget] = proxy.serversWithoutBudget();
   if (serverWithoutBudget !== undefined) {
-    throw new Error(
-      `the model server ${serverWithoutBudget} does not report the size of its KV cache; give its budget in tokens`,
-    );
+    const message = `the model server ${serverWithoutBudget} does not report the size of its KV cache; give its budget in tokens`;
+    throw Object.assign(new Error(message), { missingOption: 'kvBudget' });
   }
   const guard: GuardOptions = {
     host: options.host,

@@ -52,9 +52,9 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
   try {
     models = await openModels({ servers, host, port, atOnce, ...admission });
   } catch (error) {
-    const { message } = error as Error;
-    const next = `${EXAMPLE} ${message.includes('KV cache') ? '--kv-budget 131072' : '--listen 0'}`;
-    throw new ProblemError({ kind: 'missing', what: message, next });
+    const { message, missingOption } = error as Error & { readonly missingOption?: string };
+    const flag = missingOption === 'kvBudget' ? '--kv-budget 131072' : '--listen 0';
+    throw new ProblemError({ kind: 'missing', what: message, next: `${EXAMPLE} ${flag}` });
   }
   const url = `${models.address}/v1`;
   const style = streamStyle(surface, surface.stderr);

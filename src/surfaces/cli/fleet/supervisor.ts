@@ -10,7 +10,7 @@ import type {
   Readiness,
   RunningFleet,
 } from '../../../features/fleet/index.ts';
-import { errorMessage } from '../../../core/kernel/index.ts';
+import { errorMessage, getField } from '../../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { ExitCode } from '../../shared/surface.ts';
@@ -187,15 +187,11 @@ export class Supervisor {
 }
 
 /**
- * Whether another process has locked the store. Tests `code` instead of the class, because the
- * fleet's file may have loaded another copy of Skein. An unreachable PostgreSQL also has the code
- * `busy`, and is excluded.
+ * Whether another process has locked the store in the state directory. Tests fields instead of the
+ * class, because the fleet's file may have loaded another copy of Skein.
  */
 function isInUse(error: unknown): boolean {
-  return (
-    (error as { readonly code?: string } | null)?.code === 'busy' &&
-    !errorMessage(error).includes('PostgreSQL')
-  );
+  return getField(error, 'code') === 'busy' && getField(error, 'isFromServer') !== true;
 }
 
 function startProblem(error: unknown, name: string, home: string): Problem {

@@ -4,7 +4,11 @@
  */
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { NatsPlace } from '../../../../core/ports/index.ts';
-import { Database, type DatabaseOptions } from '../../../../runtime/postgres/index.ts';
+import {
+  Database,
+  type DatabaseOptions,
+  isCertificateError,
+} from '../../../../runtime/postgres/index.ts';
 import { readCredentials, usesTls } from './certificate.ts';
 import { checkSecurityOptions, type SecurityOptions } from './options.ts';
 
@@ -28,7 +32,7 @@ export async function openSecureDatabase(
     return { ...credentials.pem, minVersion: 'TLSv1.3', rejectUnauthorized: true };
   };
   return Database.open({ ...options, tls }).catch((error: unknown) => {
-    if (!(error instanceof SkeinError) || !/certificate/.test(error.message)) throw error;
+    if (!isCertificateError(error)) throw error;
     const message = error.message.replace(OPENSSL_ERROR, '($1)');
     throw new SkeinError(
       'certificate',
