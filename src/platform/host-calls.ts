@@ -161,7 +161,7 @@ export class HostCalls {
   }
 
   /**
-   * Passes requests from running activities, such as a handler's step results, to the actor `actor`.
+   * Passes requests from running activities, such as a handler's step results, to `actor`.
    * Resolves once the actor has durably handled them. The requests are not copied, so the caller
    * must not modify them afterwards.
    */

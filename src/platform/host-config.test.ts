@@ -9,7 +9,14 @@ const keeper = () => ({
   handle(input, _context, out) {
     if (input.kind !== 'timer') return;
     out.put('note', 'a', 1);
-    out.perform('job', { name: 'job', kind: 'once', payload: null, fence: 1, attempt: 1 });
+    out.perform('job', {
+      name: 'job',
+      kind: 'once',
+      payload: null,
+      fence: 1,
+      attempt: 1,
+      deadline: null,
+    });
   },
   query: () => null,
 });

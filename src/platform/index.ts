@@ -3,9 +3,10 @@ export { operatorKey, Halts, haltsIn, openHome, isHomeBusy } from './halt/halts.
 export { type SurfaceRecords, openSurfaceRecords } from './surface-records.ts';
 export {
   CannotStart,
+  type HostConfig,
   type HostOptions,
   type HostRule,
-  openHost,
+  startHost,
   type OpenHost,
 } from './open-host.ts';
 export { displayName, hostAddress, hostId, storedName } from './host-address.ts';

@@ -7,8 +7,8 @@ import type { Refusal } from '../protocol/index.ts';
 import type { Activity, ActivityOutcome } from './actor.ts';
 
 /**
- * An activity as the host starts it. `actor` is the one that requested it, and `causation` is the id
- * of the message that led to it.
+ * An activity as the host starts it. `actor` is the one that requested it, and `causation` is the
+ * id of the message that led to it.
  */
 export interface ActivityRequest extends Activity {
   readonly actor: string;

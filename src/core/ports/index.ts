@@ -111,3 +111,4 @@ export type {
 } from './tables.ts';
 export type { isRecordOf, parseRecordValue, recordValue, TableValue } from './tables.ts';
 export type { Allowance, Over } from './resource-limits.ts';
+export { withActor, withRoom, type WithRoom } from './stored-names.ts';

@@ -62,7 +62,7 @@ export { type Sharing, sharing } from './sync/sharing.ts';
  *
  * @throws InvalidOptionError if an option is unknown or has an invalid value.
  * @throws MemoryRefused if the memory is encrypted and no passphrase is given. Also rejects in the
- *   same cases as `startHost`.
+ *   same cases as `openHost`.
  * @example
  * const memory = await openMemory({ home: '.skein' });
  * await memory.learn({ text: 'the build needs Node 24' });

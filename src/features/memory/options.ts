@@ -111,7 +111,7 @@ export interface MemoryOptions {
   readonly passphrase?: string;
   /**
    * The number of idempotency keys that are cached in RAM. It does not limit writes. See
-   * `startHost`.
+   * `openHost`.
    */
   readonly idempotencyKeysMax?: number;
   /**
@@ -205,7 +205,7 @@ const RULES: OptionRules<MemoryOptions> = {
   config: is.shape<MemoryConfig>(CONFIG),
   retention: retentionRule,
   peers: is.oneOf('machine', 'none'),
-  // `startHost` checks the fields.
+  // `openHost` checks the fields.
   nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name),
   consistency: is.shape<Consistency>({
     read: aLevel,

@@ -89,8 +89,8 @@ export async function openEngine(
     if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
   });
 
-  // Handlers may start before `startHost` has returned, so `withHost` makes their calls wait for the
-  // host.
+  // Handlers may start before `startHost` has returned, so `withHost` makes their calls wait for
+  // the host.
   const opening = Promise.withResolvers<OpenHost>();
   let host: OpenHost | null = null;
   const withHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> =>
