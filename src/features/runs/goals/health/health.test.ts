@@ -46,7 +46,7 @@ test('wavers', () => {
     const repo = fixture({
       'package.json': '{}',
       'slow.test.js':
-        "const { test } = require('node:test'); test('waits', () => new Promise((r) => setTimeout(r, 400))); test('runs', () => {})",
+        "const { test } = require('node:test'); test('waits$', () => new Promise((r) => setTimeout(r, 400))); test('runs', () => {})",
     });
     const checks = [check('node --test', 'tests'), check('node --version', 'findings')];
     const { findings, measures } = await repo.probe(siblingProgram('./probe'), { checks });
@@ -54,11 +54,11 @@ test('wavers', () => {
       {
         kind: 'slow',
         title: expect.stringMatching(
-          /^slow\.test\.js > waits takes \d+ ms, \d\d % of node --test$/,
+          /^slow\.test\.js > waits\$ takes \d+ ms, \d\d % of node --test$/,
         ),
         path: 'slow.test.js',
         line: 1,
-        show: 'node --test --test-name-pattern=waits slow.test.js',
+        show: "node --test --test-name-pattern='waits\\$' slow.test.js",
       },
     ]);
     expect(measures.map(({ name }) => name)).toEqual([

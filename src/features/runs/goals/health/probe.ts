@@ -15,6 +15,7 @@
  */
 import { join } from 'node:path';
 import { sum } from '../../../../core/kernel/collections.ts';
+import { escapeRegExp } from '../../../../core/kernel/escape-regexp.ts';
 import { narrow } from '../../checks/io/for-programs.ts';
 import { type ChildResult, runChild } from '../programs/child.ts';
 import {
@@ -396,8 +397,11 @@ function reportSlowestTests(check: Check, run: TestRun, slow: readonly TimedTest
 
   const fileCommand = slowest.file === '' ? null : narrow(check, [slowest.file]);
   const usesNode = /^node\b/.test(fileCommand ?? '');
-  const pattern = usesNode ? ` --test-name-pattern=${shellWord(slowest.name)}` : '';
-  const command = (fileCommand ?? check.command).replace(/^node --test\b/, `node --test${pattern}`);
+  const pattern = usesNode ? ` --test-name-pattern=${shellWord(escapeRegExp(slowest.name))}` : '';
+  const command = (fileCommand ?? check.command).replace(
+    /^node --test\b/,
+    (start) => start + pattern,
+  );
   probe.finding({
     kind: 'slow',
     title,

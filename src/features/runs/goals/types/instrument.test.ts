@@ -143,3 +143,10 @@ describe('instrumentation sites', () => {
     );
   });
 });
+
+it('leaves the built-ins alone when it records a property that has an inherited name', () => {
+  const script = 'function f(a) { return a; } f({ a: 1 }); f({ constructor: 1, toString: "a" }); 1';
+
+  expect(outcome(rewritten(script))).toBe('1');
+  expect(Object.keys(Object)).toEqual([]);
+});

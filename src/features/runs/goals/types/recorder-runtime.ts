@@ -340,10 +340,10 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     all.n += from.n;
     all.m += from.m;
     for (const key of keys(from.p)) {
-      if (all.p[key] === undefined && keys(all.p).length < PROPERTIES_MAX) all.p[key] = { n: 0 };
-      const property = all.p[key];
-      if (property === undefined) all.m += 1;
-      else merge(property, from.p[key]!);
+      // A property may have the name of an inherited one, such as `constructor`.
+      if (!hasOwn(all.p, key) && keys(all.p).length < PROPERTIES_MAX) all.p[key] = { n: 0 };
+      if (hasOwn(all.p, key)) merge(all.p[key]!, from.p[key]!);
+      else all.m += 1;
     }
     return all;
   }

@@ -271,7 +271,7 @@ function judgeObjects(
   let judgement = YES;
   for (const property of type.getProperties()) {
     const declared = checker.getTypeOfSymbol(property);
-    const values = seen.p[property.name];
+    const values = Object.hasOwn(seen.p, property.name) ? seen.p[property.name] : undefined;
     const isRequired = (property.flags & ts.SymbolFlags.Optional) === 0;
     const wasMissing = values === undefined || values.n < seen.n;
     if (isRequired && wasMissing) {
@@ -440,7 +440,8 @@ function mergeMembers(a: CountedMembers | undefined, b: CountedMembers): Counted
   if (a === undefined) return b;
   const p: Record<string, Shape> = { ...a.p };
   for (const [name, shape] of Object.entries(b.p)) {
-    p[name] = p[name] === undefined ? shape : mergeShapes([p[name], shape]);
+    const earlier = Object.hasOwn(p, name) ? p[name] : undefined;
+    p[name] = earlier === undefined ? shape : mergeShapes([earlier, shape]);
   }
   return { n: a.n + b.n, p, m: (a.m ?? 0) + (b.m ?? 0) };
 }
