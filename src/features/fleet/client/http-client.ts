@@ -273,9 +273,9 @@ function buildClient(transport: Transport, fleet: string, user?: string): HttpCl
       if (typeof id !== 'string' || id === '' || !id.isWellFormed()) {
         throw new InvalidOptionError('forUser: "id" must be a non-empty, well-formed string');
       }
-      const client = buildClient(transport, fleet, id);
+      const whole = buildClient(transport, fleet, id);
       // oxlint-disable-next-line typescript/unbound-method -- they are only left out
-      const { forUser: _forUser, approve: _approve, reject: _reject, ...view } = client;
+      const { forUser: _forUser, approve: _approve, reject: _reject, ...view } = whole;
       return view;
     },
     approve: (id, how) => decide(id, 'approve', how),

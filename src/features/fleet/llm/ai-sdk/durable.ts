@@ -320,7 +320,7 @@ function durableSettings(
       ? runGenerator
       : (input: unknown, given: ExecuteOptions): unknown => run(input, given);
     wrappedExecutes.add(durableExecute);
-    return { ...tool, execute: durableExecute } as ToolSet[string];
+    return { ...tool, execute: durableExecute };
   };
 
   // Replaces the SDK's approval hook. It evaluates the application's own settings, and then lets

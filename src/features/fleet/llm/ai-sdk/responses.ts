@@ -277,7 +277,7 @@ function toError(error: unknown, model: string): Error {
   // Early releases of `ai` 7 lack the class.
   return StreamProviderError === undefined
     ? Object.assign(new Error(fields.message), fields)
-    : new StreamProviderError(fields as never);
+    : new StreamProviderError(fields);
 }
 
 /**

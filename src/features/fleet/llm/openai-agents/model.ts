@@ -245,7 +245,7 @@ async function readStream(
       if (event.type === 'output_text_delta') await attempt.write(event.delta);
       if (event.type === 'response_done') {
         const { id, ...fields } = event.response;
-        response = { responseId: id, ...fields } as Response;
+        response = { responseId: id, ...fields };
       }
       if (event.type !== 'model') continue;
       const { type, delta, choices, response: snapshot, usage } = (event.event ?? {}) as RawEvent;
