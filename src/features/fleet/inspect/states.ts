@@ -23,7 +23,7 @@ import { readTable } from './read-table.ts';
 const PAGE = 1000;
 
 export interface AgentState {
-  /** The ordering key. Null if it is so long that only its hash is stored. */
+  /** The ordering key. Null with `order: 'all'`, or if only its hash is stored. */
   readonly key: Json;
   /** A hash that changes whenever the state does. */
   readonly version: string;
@@ -79,8 +79,7 @@ export async function listStatesWithPrefix(
       after = records.length === PAGE ? completeStates.at(-1)![1].at(-1)!.key : undefined;
     }
     return Array.from(partsByKey, ([encodedKey, parts]): AgentState => ({
-      key:
-        encodedKey === '' || encodedKey.startsWith('#') ? null : (JSON.parse(encodedKey) as Json),
+      key: parseLane(encodedKey),
       version: sha256Hex(JSON.stringify([agent, encodedKey, parts])),
       load: async () =>
         decodeValue(
@@ -93,6 +92,11 @@ export async function listStatesWithPrefix(
     }));
   });
   return (await Promise.all(found)).flat();
+}
+
+function parseLane(lane: string): Json {
+  const hasKey = lane !== '' && lane !== 'all' && !lane.startsWith('#');
+  return hasKey ? (JSON.parse(lane) as Json) : null;
 }
 
 /**

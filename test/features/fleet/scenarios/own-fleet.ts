@@ -162,6 +162,20 @@ export function ownFleetScenarios(newPlace) {
     });
   });
 
+  it("checks the one state of an agent with order: 'all'", async () => {
+    const place = await newPlace();
+    const options = { state: { n: 0 }, order: 'all' };
+    const app = await place.open(apps(({ n }, ctx) => ctx.setState({ n }), options));
+    await app.call(Job, { key: 'ann', n: 1 });
+    const source = `${PRELUDE}
+      const job = agent('job', { offers: [Job], ...${JSON.stringify(options)} }, () => null);
+      export default fleet({ name: 'apps', agents: [job] });`;
+
+    const { out } = await runCli(['up', place.write(source), '--check', ...place.flags]);
+
+    expect(JSON.parse(out).states).toEqual({ stored: 1, failing: [], lacking: [] });
+  });
+
   it('gives stored state the fields that a deploy adds, and skein up --check reads it with the new schema', async () => {
     const place = await newPlace();
     const keep = ({ n }, ctx) => (n === undefined ? ctx.state : (ctx.setState(n), null));

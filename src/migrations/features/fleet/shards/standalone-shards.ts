@@ -248,7 +248,7 @@ async function moveEntities(migration: Migration, group: Group): Promise<void> {
   }
   const count = moved.length === 1 ? '1 entity' : `${moved.length} entities`;
   warn(
-    `it took ${count} from standalone shards. "skein dlq" lists the values that it could not apply`,
+    `it took ${count} from standalone shards. "skein dlq" lists any values that it could not apply`,
   );
 }
 
