@@ -6,7 +6,7 @@ import {
   defineContract,
 } from '../core/protocol/index.ts';
 import * as ofFleets from '../features/fleet/contracts/index.ts';
-import { work } from '../features/runs/contracts/index.ts';
+import { RUN_CATALOGUE, work } from '../features/runs/contracts/index.ts';
 import { builtInContracts } from './catalogue.ts';
 import * as all from '../core/contracts/index.ts';
 import * as system from '../core/contracts/system.ts';
@@ -14,6 +14,14 @@ import { tiered } from '../../test/seeds.ts';
 
 const registry = builtInContracts();
 const contracts = registry.list();
+
+it("the policy gate knows the hashes of the features' contracts", () => {
+  const own = [...RUN_CATALOGUE, ...ofFleets.TRADING_CATALOGUE];
+
+  expect(all.FEATURE_CONTRACT_HASHES).toEqual(
+    Object.fromEntries(own.map(([, { type, hash }]) => [type, hash])),
+  );
+});
 
 it('every built-in contract passes the checks of defineContract', () => {
   const exported = Object.values({ ...all, ...ofFleets, work }).flatMap((module) =>

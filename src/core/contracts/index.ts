@@ -42,3 +42,4 @@ export {
 } from './host.ts';
 export type { RowsPage, RowsWrite, RowWrite, SharedRow, RowsHead } from './memory-rows.ts';
 export type { Metadata, MetadataComparison, MetadataFilter } from './memory-metadata.ts';
+export { FEATURE_CONTRACT_HASHES } from './feature-hashes.ts';

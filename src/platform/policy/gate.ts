@@ -3,6 +3,7 @@
  * active policy set. It picks up later activations and rollbacks. It evaluates Skein's compiled
  * form of the rules, so it does not load the Cedar engine.
  */
+import { CATALOGUE, FEATURE_CONTRACT_HASHES } from '../../core/contracts/index.ts';
 import { CHANGED_WITHOUT_MINOR } from '../../migrations/platform/policy/contract-hashes.ts';
 import {
   contractDocument,
@@ -222,7 +223,10 @@ const UNTRUSTED: SelectiveGate = {
   }),
 };
 
-const isBuiltIn = (contract: Contract): boolean => contract.isBuiltIn === true;
+function isBuiltIn({ type, hash }: Contract): boolean {
+  if (FEATURE_CONTRACT_HASHES[type] === hash) return true;
+  return CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
+}
 
 /** Whether a built-in contract replaces the version that was reviewed. That needs no new review. */
 const isBuiltInUpgrade = (contract: Contract, reviewed: Contract): boolean =>

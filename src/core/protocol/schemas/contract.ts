@@ -144,11 +144,6 @@ export interface Contract<T = unknown, R = unknown, I = never, N extends string 
   readonly stableKeys?: true;
   /** The field that receives the policy gate's signed approval, if there is one. */
   readonly approval?: string;
-  /**
-   * @internal Present if Skein itself defines the contract, so that a policy's reviewers need not
-   *   sign it.
-   */
-  readonly isBuiltIn?: true;
   /** @internal The payload field that `idempotency` names, or null if it names none. */
   readonly idempotencyField: string | null;
   /** @internal `ttlMax`, if the program has chosen it. */
@@ -336,7 +331,7 @@ export function builtInContract<S extends TSchema>(
   // Their ordering keys, such as a trading symbol, belong to no user.
   const statePerUser = terms.orderingKey == null ? undefined : false;
   const data = jsonSchemaValidator<SchemaOutput<S>, SchemaInput<S>>(type, schema);
-  return buildContract(type, data, null, terms, { statePerUser, approval, isBuiltIn: true });
+  return buildContract(type, data, null, terms, { statePerUser, approval });
 }
 
 /**
@@ -361,7 +356,6 @@ interface UnhashedOptions {
   readonly stableKeys?: boolean | undefined;
   readonly approval?: string | undefined;
   readonly defaultTtl?: Millis | undefined;
-  readonly isBuiltIn?: true;
 }
 
 /**
@@ -373,15 +367,7 @@ function buildContract<T, R, I>(
   data: Validator<T, I>,
   result: Validator<R> | null,
   given: Partial<ContractTerms>,
-  {
-    encrypted = [],
-    user,
-    statePerUser,
-    stableKeys,
-    approval,
-    defaultTtl,
-    isBuiltIn,
-  }: UnhashedOptions = {},
+  { encrypted = [], user, statePerUser, stableKeys, approval, defaultTtl }: UnhashedOptions = {},
 ): Contract<T, R, I> {
   const terms = {
     ...DEFAULTS,
@@ -455,7 +441,6 @@ function buildContract<T, R, I>(
     ...(statePerUser !== undefined && { statePerUser }),
     ...(stableKeys === true && { stableKeys }),
     ...(approval !== undefined && { approval }),
-    ...(isBuiltIn && { isBuiltIn }),
     idempotencyField,
     ...(defaultTtl !== undefined && { defaultTtl }),
   };
