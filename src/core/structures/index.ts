@@ -3,7 +3,7 @@
  * callers pass in the time.
  */
 export { coverageShares, shapleyValues, type Worth } from './credit.ts';
-export { buildDag, buildDependencyDag } from './dag.ts';
+export { buildDag, buildDependencyDag, type Dag } from './dag.ts';
 export { bounds, heft, type ScheduleProblem } from './heft.ts';
 export { layered } from './layered.ts';
 export { compileGlob } from './glob.ts';

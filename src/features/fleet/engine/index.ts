@@ -86,7 +86,14 @@ export {
   type FlagValue,
   type ReadFlagOptions,
 } from './definition/flag.ts';
-export { asFinal, asStorageFailure, isFinal, takeDetail, withDetail } from './failures.ts';
+export {
+  asFinal,
+  asStorageFailure,
+  isFinal,
+  isStorageFailure,
+  takeDetail,
+  withDetail,
+} from './failures.ts';
 export type {
   Drained,
   DrainOptions,
