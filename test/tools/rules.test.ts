@@ -38,8 +38,8 @@ const VIOLATIONS: readonly (readonly [
   [
     'features',
     'a feature without a README',
-    { 'src/features/fleet/mesh/a.ts': '' },
-    'src/features/fleet/mesh:1: add a README.md',
+    { 'src/features/models/a.ts': '' },
+    'src/features/models:1: add a README.md',
   ],
   [
     'features',
@@ -85,20 +85,20 @@ const VIOLATIONS: readonly (readonly [
   [
     'layers',
     'a lower module imports a higher one',
-    { 'src/core/kernel/a.ts': "\nimport { x } from '../budget/index.ts';" },
-    'src/core/kernel/a.ts:2: core/kernel may not import features/runs/budget: communicate through a contract',
+    { 'src/core/kernel/a.ts': "\nimport { x } from '../governance/index.ts';" },
+    'src/core/kernel/a.ts:2: core/kernel may not import core/governance: communicate through a contract',
   ],
   [
     'layers',
     'a domain module imports another',
-    { 'src/features/fleet/mesh/core/a.ts': "export { x } from '../../memory/core/index.ts';" },
+    { 'src/features/fleet/mesh/core/a.ts': "export { x } from '../../../memory/core/index.ts';" },
     'features/fleet/mesh/core may not import features/memory/core',
   ],
   [
     'layers',
     'the host imports a domain module',
-    { 'src/core/host/a.ts': "import '../budget/index.ts';" },
-    'core/host may not import features/runs/budget',
+    { 'src/core/host/a.ts': "import '../governance/index.ts';" },
+    'core/host may not import core/governance',
   ],
   [
     'layers',
@@ -133,8 +133,8 @@ const VIOLATIONS: readonly (readonly [
   [
     'layers',
     'a feature imports the I/O of another',
-    { 'src/features/fleet/a.ts': "import '../mesh/io/index.ts';" },
-    'features/fleet may not import features/fleet/mesh/io',
+    { 'src/features/fleet/a.ts': "import '../memory/io/index.ts';" },
+    'features/fleet may not import features/memory/io',
   ],
   [
     'layers',
@@ -230,22 +230,22 @@ const VIOLATIONS: readonly (readonly [
     'layers',
     'a surface imports a domain module',
     {
-      'src/surfaces/cli/a.ts': "const room = await import('../../features/runs/budget/index.ts');",
+      'src/surfaces/cli/a.ts': "const room = await import('../../core/governance/index.ts');",
     },
-    'surfaces/cli may not import features/runs/budget',
+    'surfaces/cli may not import core/governance',
   ],
   [
     'layers',
     'src imports a tool',
     {
-      'src/features/runs/budget/a.ts': "import { tokenize } from '../../../tools/tidy/tokens.ts';",
+      'src/core/governance/a.ts': "import { tokenize } from '../../../tools/tidy/tokens.ts';",
     },
     'from outside src',
   ],
   [
     'layers',
     'a module imports its own package',
-    { 'src/features/runs/budget/a.ts': "import { run } from 'skein';" },
+    { 'src/core/governance/a.ts': "import { run } from 'skein';" },
     'imports the package itself',
   ],
   [
@@ -257,7 +257,7 @@ const VIOLATIONS: readonly (readonly [
   [
     'references',
     'a module below runtime is given the types of Node',
-    { 'src/features/runs/budget/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
+    { 'src/core/governance/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
     'is deterministic',
   ],
   [
@@ -269,13 +269,13 @@ const VIOLATIONS: readonly (readonly [
   [
     'exports',
     'a file reaches past the index.ts of another module',
-    { 'src/features/runs/budget/a.ts': "import { Lanes } from '../kernel/lanes.ts';" },
+    { 'src/core/governance/a.ts': "import { Lanes } from '../kernel/lanes.ts';" },
     'imports a name that core/kernel does not export: import src/core/kernel/index.ts',
   ],
   [
     'exports',
     'a test reaches past the index.ts of another module',
-    { 'src/features/runs/budget/a.test.ts': "import { Lanes } from '../kernel/lanes.ts';" },
+    { 'src/core/governance/a.test.ts': "import { Lanes } from '../kernel/lanes.ts';" },
     'does not export',
   ],
   [
@@ -283,7 +283,7 @@ const VIOLATIONS: readonly (readonly [
     'a file imports a name that index.ts does not re-export from that file',
     {
       'src/core/kernel/index.ts': "export { Lanes } from './lanes.ts';",
-      'src/features/runs/budget/a.ts': "import { type Lane, Lanes } from '../kernel/lanes.ts';",
+      'src/core/governance/a.ts': "import { type Lane, Lanes } from '../kernel/lanes.ts';",
     },
     'does not export',
   ],
@@ -336,13 +336,13 @@ const VIOLATIONS: readonly (readonly [
   [
     'no-node',
     'a module of Node below runtime',
-    { 'src/features/runs/budget/a.ts': "import { readFileSync } from 'node:fs';" },
+    { 'src/core/governance/a.ts': "import { readFileSync } from 'node:fs';" },
     'imports node:fs: declare a port, or make it an activity',
   ],
   [
     'no-node',
     'an import at run time below runtime',
-    { 'src/features/runs/budget/a.ts': "const x = import('./b.ts');" },
+    { 'src/core/governance/a.ts': "const x = import('./b.ts');" },
     'is a promise',
   ],
   [
@@ -366,7 +366,7 @@ const VIOLATIONS: readonly (readonly [
   [
     'no-random',
     'Math.random',
-    { 'src/features/runs/budget/a.ts': 'const x = Math.random();' },
+    { 'src/core/governance/a.ts': 'const x = Math.random();' },
     'take `random` from the context',
   ],
   ...[
@@ -391,8 +391,8 @@ const VIOLATIONS: readonly (readonly [
       [
         'no-waiting',
         code,
-        { 'src/features/runs/budget/a.ts': code },
-        'src/features/runs/budget/a.ts:1: ',
+        { 'src/core/governance/a.ts': code },
+        'src/core/governance/a.ts:1: ',
       ] as const,
   ),
   [
@@ -410,19 +410,19 @@ const VIOLATIONS: readonly (readonly [
   [
     'test-names',
     'a test with a label for a name',
-    { 'src/features/runs/budget/a.test.ts': "it('works', () => {});" },
+    { 'src/core/governance/a.test.ts': "it('works', () => {});" },
     '"works" is not a sentence about behaviour',
   ],
   [
     'test-names',
     'a test that is skipped for good',
-    { 'src/features/runs/budget/a.test.ts': "it.skip('lands what is green', () => {});" },
+    { 'src/core/governance/a.test.ts': "it.skip('lands what is green', () => {});" },
     'it.skip must not be committed',
   ],
   [
     'test-names',
     'a test that runs alone',
-    { 'src/features/runs/budget/a.test.ts': "describe.only('x', () => {});" },
+    { 'src/core/governance/a.test.ts': "describe.only('x', () => {});" },
     'describe.only must not be committed',
   ],
   [
@@ -489,7 +489,7 @@ const VIOLATIONS: readonly (readonly [
   [
     'owners',
     'a second circuit breaker',
-    { 'src/features/runs/budget/a.ts': 'export class CircuitBreaker {}' },
+    { 'src/core/governance/a.ts': 'export class CircuitBreaker {}' },
     'second circuit breaker: use the one of core/structures',
   ],
   [
@@ -507,19 +507,19 @@ const VIOLATIONS: readonly (readonly [
   [
     'file-names',
     'a name in camel case',
-    { 'src/features/runs/budget/taskQueue.ts': '' },
+    { 'src/core/governance/taskQueue.ts': '' },
     'not lower-case-kebab',
   ],
   [
     'file-names',
     'a name that says nothing',
-    { 'src/features/runs/budget/string-utils.ts': '' },
+    { 'src/core/governance/string-utils.ts': '' },
     '"utils" says nothing',
   ],
   [
     'file-names',
     'a folder that says nothing',
-    { 'src/features/runs/budget/helpers/a.ts': '' },
+    { 'src/core/governance/helpers/a.ts': '' },
     '"helpers" says nothing',
   ],
   [
@@ -561,7 +561,7 @@ const VIOLATIONS: readonly (readonly [
   [
     'type-checked',
     'a file that switches the compiler off',
-    { 'src/features/runs/budget/a.ts': '// @ts-nocheck' },
+    { 'src/core/governance/a.ts': '// @ts-nocheck' },
     'switches the compiler off',
   ],
   [
@@ -607,7 +607,7 @@ describe('tidy', () => {
   it('accepts code that only resembles a violation', () => {
     const innocent = `
       // Date.now() and Math.random() and await Promise.all() in a comment
-      /* import '../budget/index.ts'; console.log(process.env) */
+      /* import '../governance/index.ts'; console.log(process.env) */
       const text = 'setTimeout(() => {}, 1); await Date.now()' + \`console.log \${1 + 1} Math.random()\`;
       const pattern = /Date\\.now\\(\\)|await|"|'/g;
       const ratio = a / b / Math.sqrt(2); const bits = 2 ** 48;
@@ -616,8 +616,8 @@ describe('tidy', () => {
       interface Handle { readonly performance: number; async: boolean }
     `;
     const files = {
-      'src/features/runs/budget/innocent.ts': innocent,
-      'src/features/runs/budget/a.test.ts': "it('waits for a child', async () => { await x; });",
+      'src/core/governance/innocent.ts': innocent,
+      'src/core/governance/a.test.ts': "it('waits for a child', async () => { await x; });",
     };
     for (const rule of RULES) {
       if (!['licence', 'modules', 'test-owners'].includes(rule.name)) {
@@ -632,10 +632,10 @@ describe('tidy', () => {
         "export { type Reading, readStore } from './store/index.ts'; export { schemas } from './checking.ts';",
       'src/runtime/embedded/store/index.ts':
         "export { type Reading, readStore } from './reading.ts';",
-      'src/core/contracts/index.ts': "export * as work from './work.ts';",
+      'src/core/contracts/index.ts': "export * as flow from './flow.ts';",
       'src/platform/a.ts': `import { type Reading, readStore as read } from '../runtime/embedded/store/reading.ts';
         import '../runtime/embedded/checking.ts';
-        import * as work from '../features/runs/contracts/work.ts';`,
+        import * as flow from '../core/contracts/flow.ts';`,
     };
     expect(findings('exports', files)).toEqual([]);
   });
@@ -741,7 +741,7 @@ describe('the static checks in a copy of the project skeleton', () => {
     );
     plant(
       'src/core/host/room.ts',
-      "import { here } from '../budget/index.ts';\nexport const there: number = here;\n",
+      "import { here } from '../governance/index.ts';\nexport const there: number = here;\n",
     );
     plant(
       'src/core/protocol/files.ts',
@@ -752,7 +752,7 @@ describe('the static checks in a copy of the project skeleton', () => {
       'export const later: unknown = setTimeout(() => {}, 1);\n',
     );
     plant(
-      'src/features/runs/budget/print.ts',
+      'src/core/governance/print.ts',
       'export function print(): void {\n  console.log(process.pid);\n}\n',
     );
     const { code, out } = run('tsc', '-b');
@@ -761,8 +761,8 @@ describe('the static checks in a copy of the project skeleton', () => {
     expect(out).toMatch(/src\/core\/host\/room\.ts.*TS(6059|6307)/);
     expect(out).toMatch(/src\/core\/protocol\/files\.ts.*node:fs/);
     expect(out).toMatch(/src\/core\/contracts\/later\.ts.*Cannot find name 'setTimeout'/);
-    expect(out).toMatch(/src\/core\/budget\/print\.ts.*Cannot find name 'console'/);
-    expect(out).toMatch(/src\/core\/budget\/print\.ts.*Cannot find name 'process'/);
+    expect(out).toMatch(/src\/core\/governance\/print\.ts.*Cannot find name 'console'/);
+    expect(out).toMatch(/src\/core\/governance\/print\.ts.*Cannot find name 'process'/);
   });
 
   it('the linter refuses clock access, randomness, console output and floating promises', () => {
@@ -801,7 +801,7 @@ describe('the static checks in a copy of the project skeleton', () => {
 
   it('tidy refuses rule violations and suggests a fix', () => {
     plant(
-      'src/features/runs/budget/past.ts',
+      'src/core/governance/past.ts',
       "import { here } from '../kernel/deep.ts';\nexport const wait: Promise<number> = Promise.resolve(here);\n",
     );
     const { code, out } = run('node', join(root, 'tools/tidy.ts'), '.');
@@ -810,10 +810,10 @@ describe('the static checks in a copy of the project skeleton', () => {
       'src/core/kernel/against.ts:1: core/kernel may not import core/protocol: communicate through a contract',
     );
     expect(out).toContain(
-      'src/features/runs/budget/past.ts:1: imports a name that core/kernel does not export',
+      'src/core/governance/past.ts:1: imports a name that core/kernel does not export',
     );
     expect(out).toContain(
-      'src/features/runs/budget/past.ts:2: uses Promise in a deterministic module: answer by callback or with effects',
+      'src/core/governance/past.ts:2: uses Promise in a deterministic module: answer by callback or with effects',
     );
     expect(out).toContain(
       'src/core/ports/now.ts:1: reads the clock by Date.now: take `now` from the context',
