@@ -1,4 +1,5 @@
 /** CI's jobs judge changes through the CLI, in the real sandbox. */
+import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { stringify } from 'yaml';
 import { detectSandbox } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
@@ -197,4 +198,21 @@ it('without the sandbox, no step of CI runs', TIMEOUT, async () => {
   );
   expect(ready).toEqual(['good']);
   expect(document.tasks[0].evidence.jobsNotRun).toEqual(['ci (needs the full sandbox)']);
+});
+
+describe.skipIf(mode !== 'full' || spawnSync('pnpm', ['-v']).status !== 0)('pnpm', TIMEOUT, () => {
+  it('leaves the lock file as it was for the later steps', async () => {
+    const lock = "# kept\nlockfileVersion: '9.0'\nimporters:\n  .: {}\n";
+    const steps = ['pnpm install', 'grep -q kept pnpm-lock.yaml', 'npm test'];
+    const top = project('pnpm', { ci: job(steps) }, { 'pnpm-lock.yaml': lock });
+
+    const { document, ready } = await run(top, ['good']);
+
+    expect(ready).toEqual(['good']);
+    expect(document.tasks[0].verdicts.map(({ status }) => status)).toEqual([
+      'green',
+      'green',
+      'green',
+    ]);
+  });
 });

@@ -53,7 +53,9 @@ const LOCK_CHECKS: readonly LockCheck[] = [
     install:
       /^pnpm (?:i|install)\b(?!.* --(?:no-frozen-lockfile|frozen-lockfile=false|no-lockfile))/,
     file: 'pnpm-lock.yaml',
-    command: 'pnpm install --frozen-lockfile --lockfile-only --ignore-scripts',
+    // pnpm also writes a frozen lock file again, in its own format, which a later step may check.
+    command:
+      'pnpm install --frozen-lockfile --lockfile-only --ignore-scripts && git checkout -q pnpm-lock.yaml',
   },
   {
     install: /^yarn(?: install)?(?: -.*)?$(?<!--no-immutable.*)/,
