@@ -177,10 +177,14 @@ export class Admission {
       gate === undefined ||
       !envelope.approvals.some((text) => readApproval(text)?.policy === gate.policy)
     ) {
+      const advice =
+        envelope.approvals.length === 0
+          ? 'emit it from an agent, so that it passes the policy gate'
+          : 'request a new approval';
       const detail =
         gate === undefined
           ? `${envelope.type} requires approval, but this host has no policy gate`
-          : `${envelope.type} needs an approval issued under the active policy ${gate.policy}: request a new approval`;
+          : `${envelope.type} needs an approval issued under the active policy ${gate.policy}: ${advice}`;
       return { ok: false, refusal: { reason: 'denied', detail }, decision: null };
     }
     return this.#applyDecision(envelope, check, messageAction(envelope, now, retried));

@@ -217,7 +217,9 @@ describe('a fleet', () => {
     expect(await strict.deadLetters()).toMatchObject([
       { type: Risky.type, reason: 'denied', detail: expect.stringContaining('no-rule') },
     ]);
-    await expect(strict.send(Risky, { item: 'a', n: 1 })).rejects.toThrow('needs an approval');
+    await expect(strict.send(Risky, { item: 'a', n: 1 })).rejects.toThrow(
+      /needs an approval.*emit it from an agent/,
+    );
     await flows.pop()!.close();
     const flow = await open({
       agents,
