@@ -13,6 +13,7 @@ export type {
 } from './extract-facts.ts';
 export type { findSdk, installedSdk } from './installed-sdk.ts';
 export type {
+  CACHE_WRITE_FACTOR,
   Cost,
   ModelSource,
   TokenCounts,

@@ -4,6 +4,12 @@
  */
 import { listRates, type ModelSource, type TokenRates } from './list-prices.ts';
 
+/**
+ * The price of a cache write if the user's price has none, as a multiple of the input price. A read has no default
+ * discount, because models differ.
+ */
+export const CACHE_WRITE_FACTOR = 1.25;
+
 export type { ModelSource, TokenRates };
 
 export interface TokenCounts {

@@ -227,6 +227,18 @@ describe('errors', () => {
     },
   );
 
+  it('a cache write without a price of its own costs 1.25 times the input', async () => {
+    const usage = { inputTokens: { total: 1000, cacheWrite: 1000 }, outputTokens: { total: 0 } };
+    const model = streamOf(() => [{ type: 'finish', finishReason: { unified: 'stop' }, usage }]);
+    const price = { inputPerMillion: 1000, outputPerMillion: 0 };
+
+    const { spent } = await run(
+      (ctx) => ai.streamText(durable(ctx, { model, prompt: 'Go' }, { ...options, price })).text,
+    );
+
+    expect(spent.usd).toBe(1.25);
+  });
+
   it.each(['text', 'textStream'])(
     'reading the %s of streamText fails the message if the model goes down after a tool call',
     async (way) => {

@@ -10,7 +10,11 @@ import {
 } from '../../../../core/kernel/index.ts';
 import type { SpendReport } from './context.ts';
 import { findInvalidSpend, type Spend, type SpendDetails } from '../core/limits/budgets.ts';
-import { type ModelSource, priceCall } from '../../../../platform/llm/model-prices.ts';
+import {
+  CACHE_WRITE_FACTOR,
+  type ModelSource,
+  priceCall,
+} from '../../../../platform/llm/model-prices.ts';
 
 /** The fields of the AI SDK's `LanguageModelUsage` that `aiUsage` reads. */
 export interface ModelUsage {
@@ -37,7 +41,7 @@ export interface TokenPrice {
   readonly outputPerMillion: number;
   /** The price of input tokens read from the cache. Default: `inputPerMillion`. */
   readonly cacheReadPerMillion?: number;
-  /** The price of input tokens written to the cache. Default: `inputPerMillion`. */
+  /** The price of input tokens written to the cache. Default: 1.25 times `inputPerMillion`. */
   readonly cacheWritePerMillion?: number;
 }
 
@@ -112,7 +116,7 @@ export function modelSpend(
     input: price.inputPerMillion,
     output: price.outputPerMillion,
     cacheRead: price.cacheReadPerMillion,
-    cacheWrite: price.cacheWritePerMillion,
+    cacheWrite: price.cacheWritePerMillion ?? price.inputPerMillion * CACHE_WRITE_FACTOR,
   };
 
   const cost = priceCall({

@@ -4,6 +4,7 @@
  */
 import type { work } from '../../../contracts/index.ts';
 import {
+  CACHE_WRITE_FACTOR,
   type ModelSource,
   priceCall,
   type TokenCounts,
@@ -44,12 +45,6 @@ export interface CallTotals {
  */
 const ANY_MODEL = 'any model';
 const NO_CALLS: CallTotals = { tokens: 0, cost: 0, unpricedTokens: 0 };
-/**
- * The default price of a cache write, as a multiple of the input price. A read has no default
- * discount, because models differ.
- */
-const CACHE_WRITE_FACTOR = 1.25;
-
 export class CallTally {
   readonly #pricing: Pricing;
   readonly #calls = new Map<string, CallTotals>();
