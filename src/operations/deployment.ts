@@ -152,10 +152,10 @@ export interface Flows {
    */
   readonly flows: readonly (FlowSnapshot & { readonly nodes?: readonly string[] })[];
   readonly unreadable: readonly string[];
-  /** Promotes or rolls back the canary version (`edition`) of an agent. */
+  /** Promotes or rolls back a canary version of an agent. */
   decide(
     name: string,
-    canary: { agent: string; edition: string },
+    canary: { agent: string; version: string },
     to: 'promoted' | 'rolled-back',
     by: string,
   ): Promise<Outcome<CanaryDecisionEffect>>;

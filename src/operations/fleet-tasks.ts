@@ -33,7 +33,7 @@ export interface TaskSummary {
   readonly runId: string | null;
   /** The version of the run that the verdict is for. */
   readonly version: string | null;
-  /** The label of its held change or its landed work. Null in any other state. */
+  /** The label of its held change or its ready work. Null in any other state. */
   readonly label: work.EvidenceLabel | null;
   /** The record behind `label`, if there is one. */
   readonly evidence: work.Evidence | undefined;
@@ -198,7 +198,7 @@ function summariseTask({ call, verdict, runId, change }: TaskState, key: string)
     run,
     runId,
     version,
-    // While a change is held, `completion` describes the work that landed before it.
+    // While a change is held, `completion` describes the work that became ready before it.
     label: isLabelled
       ? (evidence?.label ?? completionLabel(state === 'held' ? '' : completion))
       : null,

@@ -40,7 +40,7 @@ export const MEDIUM: readonly string[] = [
   'test/features/fleet/engine/{budgets,canary,command,replay-data,replay-lint,stored-values}.test.ts',
   'test/features/memory/{conflicts,notes,sync-auth,transfer,yjs}.test.ts',
   'test/features/runs/{apply-change,evidence-settings,pull-request-template,secret-changes,task-change}.test.ts',
-  'test/features/runs/checks/{landed-checks,node-test-events,vet}.test.ts',
+  'test/features/runs/checks/{node-test-events,ready-task-checks,vet}.test.ts',
   'test/features/runs/evidence/actor-properties.test.ts',
   'test/features/runs/model-agent/conversation.test.ts',
   'test/features/runs/perf/git-starts.test.ts',

@@ -33,6 +33,7 @@ export const LookIntent: Contract<Static<typeof Look>> = builtInContract(
 const Decide = Type.Object(
   {
     agent: ShortText,
+    /** The canary's version that the operator reviewed. */
     edition: ShortText,
     to: Type.Union([Type.Literal('promoted'), Type.Literal('rolled-back')]),
     by: ShortText,
@@ -42,7 +43,7 @@ const Decide = Type.Object(
 export type Decide = Static<typeof Decide>;
 /**
  * An operator promotes or rolls back an agent's canary, overriding the automatic comparison with
- * the current version. `edition` is the version that the operator reviewed.
+ * the current version.
  */
 export const DecideIntent: Contract<Decide> = builtInContract('flow.intent.decide.v1', Decide);
 

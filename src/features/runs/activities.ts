@@ -31,14 +31,14 @@ import { removeTree } from './workspace/io/repository/remove-tree.ts';
 import { ProviderPauses } from './agents/io/provider-pauses.ts';
 import { readCaller } from './caller.ts';
 import { briefings } from './agents/context/briefing.ts';
-import { withChangeSummaries } from './agents/context/landed-changes.ts';
+import { withChangeSummaries } from './agents/context/ready-changes.ts';
 import { withRevertsMarked } from './agents/context/reverted-results.ts';
 import { agentNeeds, privateStateDirectory } from './workspace/agent-needs.ts';
 import { withAgentServices } from './workspace/agent-services.ts';
 import { servingModel } from './workspace/model-attempt.ts';
 import { confiner } from './workspace/confinement.ts';
 import { OWN_CODE_PATHS, VERSION } from './workspace/io/sandbox-paths.ts';
-import { groupingLandedChecks } from './checks/landed-checks.ts';
+import { groupingReadyTaskChecks } from './checks/ready-task-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
 import { checkingAlone } from './delivery/conflicts/check-alone.ts';
@@ -125,7 +125,7 @@ export function createWorkActivities(
   const regeneration = regenerating({ places, pure, checks, mask }, baseline);
   const compose = withReproduction(options, regeneration.compose);
   const checkInQueue = findingOmittedTests(
-    checkingSides(checks, checkingAlone(places, compose, groupingLandedChecks(check))),
+    checkingSides(checks, checkingAlone(places, compose, groupingReadyTaskChecks(check))),
   );
 
   const probeDependencies = (repository: string): ProbeDependencies => ({

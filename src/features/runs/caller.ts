@@ -27,7 +27,7 @@ export interface RunCaller {
    */
   readonly counted?: number;
   /**
-   * Whether the decisions of its landed tasks outlast the run, because other tasks may depend on
+   * Whether the decisions of its ready tasks outlast the run, because other tasks may depend on
    * them.
    */
   readonly keepsDecisions?: true;

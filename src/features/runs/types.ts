@@ -31,7 +31,7 @@ export interface RunView {
 }
 
 /**
- * A memory that was stored during a session. Its text was proposed by the agent of a landed change,
+ * A memory that was stored during a session. Its text was proposed by the agent of a ready change,
  * or is a reason that a reviewer gave.
  */
 export interface RememberedMemory {

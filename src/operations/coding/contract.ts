@@ -219,7 +219,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
   const Word = Type.Optional(Text);
   const Texts = Type.Optional(Type.Array(Text));
   const Micros = Type.Number({ minimum: 0 });
-  const Landed = Type.Optional(
+  const ReadyDecisionsList = Type.Optional(
     Type.Unsafe<readonly ReadyDecisions[]>({ type: 'array', items: { type: 'object' } }),
   );
   const MaybeText = Type.Union([Text, Type.Null()]);
@@ -263,7 +263,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
       maxCostUsd: Type.Optional(Type.Number({ minimum: 0 })),
       attachments: Type.Optional(Type.Array(File)),
       needs: Texts,
-      neededDecisions: Landed,
+      neededDecisions: ReadyDecisionsList,
       readsDecisions: Flag,
       progressKey: Texts,
       isSupervised: Flag,
@@ -307,7 +307,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
         omitted: Type.Number(),
       }),
     ),
-    readyDecisions: Landed,
+    readyDecisions: ReadyDecisionsList,
     description: Text,
     costUsd: Type.Number(),
     version: Text,

@@ -30,10 +30,10 @@ export function collectDecided(view: RunView): Decided | undefined {
     ({ state, merge }) => state !== READY && merge === undefined,
   );
   const { earlier } = earlierField(unfinished.flatMap(({ attempts }) => attempts));
-  const landed = readyDecisions(view);
-  if (landed.length === 0 && earlier === undefined) return undefined;
+  const ready = readyDecisions(view);
+  if (ready.length === 0 && earlier === undefined) return undefined;
   return joinDecided(undefined, {
-    landed,
+    landed: ready,
     landedOmitted: 0,
     earlier: earlier ?? { attempts: [], omitted: 0 },
   });
@@ -41,7 +41,7 @@ export function collectDecided(view: RunView): Decided | undefined {
 
 /**
  * Returns what a run that starts from `base` inherits, or undefined. The task's own work that
- * `base` lacks has not landed.
+ * `base` lacks is not ready.
  */
 export async function findInherited(
   call: Call,
@@ -50,7 +50,11 @@ export async function findInherited(
 ): Promise<work.Inherited | undefined> {
   const { places, name } = call.workplace;
   const needs = state.call?.terms.needs ?? [];
-  const { landed = [], landedOmitted = 0, earlier } = state.earlierDecided ?? {};
+  const {
+    landed: ready = [],
+    landedOmitted: readyOmitted = 0,
+    earlier,
+  } = state.earlierDecided ?? {};
   const local = (needs.length === 0 ? [] : await readReadyDecisions(places)).filter(
     ({ caller }) => caller?.agent === name && needs.includes(caller.task),
   );
@@ -62,11 +66,11 @@ export async function findInherited(
     { exec: direct, signal: call.signal },
     call.runs.repository,
     base,
-    [...needed, ...landed],
+    [...needed, ...ready],
   );
 
   const why = 'its commit is no longer in the branch';
-  const lost = landed
+  const lost = ready
     .filter((one) => !present.includes(one))
     .map(({ attempt, agent, result }) => ({
       attempt,
@@ -79,7 +83,7 @@ export async function findInherited(
   const attempts = [...lost, ...(earlier?.attempts ?? [])];
   if (present.length + attempts.length === 0) return undefined;
   return {
-    ...inheritedResults(present, landedOmitted),
+    ...inheritedResults(present, readyOmitted),
     ...(attempts.length > 0 && { earlier: { attempts, omitted: earlier?.omitted ?? 0 } }),
   };
 }

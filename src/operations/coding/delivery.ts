@@ -183,7 +183,7 @@ async function findWorkToRecover(
     currentRun?.view.run.tip,
   ].flatMap((one) => one ?? []);
   const id = runTaskId(request.task);
-  // A reply to landed work becomes a task with an id such as `ticket-1.2`.
+  // A reply to ready work becomes a task with an id such as `ticket-1.2`.
   const isOwn = (task: string): boolean => id === null || task.split('.', 1)[0] === id;
   const until = await findUnrecordedWork(
     remote,
@@ -211,14 +211,14 @@ export function withBranch(call: TaskCall, verdict: CodingVerdict): CodingVerdic
     : { ...verdict, branchHead: lastSeen(call.state, branch), bases, ...recovery };
 }
 
-/** Pushes the landed work if the call names a branch, then stores and returns the verdict. */
+/** Pushes the ready work if the call names a branch, then stores and returns the verdict. */
 export async function pushAndStoreVerdict(
   call: TaskCall,
   { run, view, version }: CurrentRun,
   pushed: string | null,
 ): Promise<CodingVerdict> {
   const { branch } = call.request;
-  const { tip, landed } = view.run;
+  const { tip, landed: readyCount } = view.run;
   const { summary, isContinued } = call.state;
   // A run that has only merged says nothing about the work, which an earlier run did.
   const isOnlyMerged = isContinued === true && readyRounds(view.tasks).length === 0;
@@ -233,7 +233,7 @@ export async function pushAndStoreVerdict(
   };
   const work = await collectWork(call.workplace.places, call.state, view);
 
-  let commit = landed > 0 || isContinued === true ? tip : null;
+  let commit = readyCount > 0 || isContinued === true ? tip : null;
   const { isBranchDeliverable } = await selectTasks(call.runs.repository, view, {
     named: [],
     destination: pushed ?? undefined,
@@ -248,7 +248,7 @@ export async function pushAndStoreVerdict(
     !(await call.workplace.remote.contains(tip, pushed))
   ) {
     // Others have pushed commits that the run has not merged yet, so push nothing and report the
-    // commit that was last pushed. The verdict says why the merge has not landed.
+    // commit that was last pushed. The verdict says why the merge is not ready.
     commit = call.state.pushed?.commit ?? null;
     if (outcome.state === 'landed') {
       throw new NonRetryableError(`run ${run} could not merge ${pushed} from ${branch}`);

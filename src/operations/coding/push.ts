@@ -1,4 +1,4 @@
-/** Pushes the work that has landed in a task's run to the task's branch on the remote. */
+/** Pushes the work that is ready in a task's run to the task's branch on the remote. */
 import { NonRetryableError } from '../../features/fleet/engine/index.ts';
 import { updateCaller } from '../../features/runs/caller.ts';
 import type { RunView } from '../../features/runs/index.ts';

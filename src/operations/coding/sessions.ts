@@ -92,10 +92,10 @@ export async function nextSession(
   if (isStopped && !awaitsMerge) return mustSend ? send : resume;
 
   const { remote } = call.workplace;
-  const { tip, landed } = view.run;
+  const { tip, landed: readyCount } = view.run;
   const isDone =
     awaitsMerge ||
-    (call.request.isSupervised === true && (landed > 0 || call.state.isContinued === true));
+    (call.request.isSupervised === true && (readyCount > 0 || call.state.isContinued === true));
   if (
     pushed !== null &&
     !merges.includes(PUSHED_MERGE + pushed) &&
@@ -134,8 +134,8 @@ export async function isDismissed(call: TaskCall, view: RunView): Promise<boolea
 }
 
 /**
- * Whether the run exists only for a merge that was not requested yet. Its task landed in an earlier
- * run, so no agent starts.
+ * Whether the run exists only for a merge that was not requested yet. Its task became ready in an
+ * earlier run, so no agent starts.
  */
 export function awaitsItsMerge(call: TaskCall, { tasks: [first] }: RunView): boolean {
   const isUntouched =
@@ -172,7 +172,7 @@ async function restart(call: TaskCall, pushed: string | null): Promise<RunSessio
   const { verdict, recent, merging } = call.state;
   const { remote } = call.workplace;
   const commit = verdict?.commit ?? null;
-  // The work that landed earlier is not on the remote branch, so it has to be done again.
+  // The work that became ready earlier is not on the remote branch, so it has to be done again.
   const isWorkMissing =
     branch !== undefined &&
     commit !== null &&
@@ -199,14 +199,14 @@ async function restart(call: TaskCall, pushed: string | null): Promise<RunSessio
   if (title === undefined) {
     throw new NonRetryableError(`task ${task} has no run here, and starting one needs a title`);
   }
-  // If the landed work only needs other commits merged into it, the new run starts from its commit
+  // If the ready work only needs other commits merged into it, the new run starts from its commit
   // (`mergesInto`). Without a verdict, the lost run may itself have been such a merge run, whose
   // `mergesInto` still holds if no conversation took place in it.
-  const landed =
+  const readyCommit =
     verdict === null
       ? (merging ?? (recent.length === 0 ? call.state.mergesInto : undefined))
       : commit!;
-  const mergesInto = needsRun || pushed === null ? undefined : landed;
+  const mergesInto = needsRun || pushed === null ? undefined : readyCommit;
   const notes =
     call.state.noted.length > 0 || call.state.running > 0
       ? [{ note: 'the task starts again, because its run is not on this machine' }]

@@ -1,6 +1,6 @@
 /**
  * A fleet's coding task can outlast a run: each round of feedback may land another change, possibly
- * in a new run. This file keeps the landed work in the task's state, so that a new run can judge
+ * in a new run. This file keeps the ready work in the task's state, so that a new run can judge
  * and describe the task as a whole.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
@@ -33,7 +33,7 @@ interface TaskWorkState {
   readonly summary?: { readonly completion: string } | undefined;
 }
 
-/** Returns the stored work together with what has landed in the current run. */
+/** Returns the stored work together with what is ready in the current run. */
 export async function collectWork(
   places: Places,
   state: TaskWorkState,

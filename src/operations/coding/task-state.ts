@@ -26,8 +26,8 @@ import type { StoredWork } from './stored-work.ts';
 const DECIDED_MAX = 4;
 
 /**
- * The newest decision records of a task's runs: of work that has landed, and of later attempts that
- * have not.
+ * The newest decision records of a task's runs: of work that is ready, and of later attempts that
+ * are not.
  */
 export interface Decided {
   readonly landed: readonly ReadyDecisions[];
@@ -131,8 +131,8 @@ export interface TaskState {
   /** Whether that work has people's commits that were not checked against the base. */
   readonly startsUnchecked?: boolean;
   /**
-   * Set if the task's work landed in an earlier run, and the current run exists only to merge other
-   * commits into it. The value is the commit of that work.
+   * Set if the task's work became ready in an earlier run, and the current run exists only to merge
+   * other commits into it. The value is the commit of that work.
    */
   readonly mergesInto?: string | undefined;
   /**
@@ -323,20 +323,20 @@ export function storedDecisions({
 }
 
 /**
- * Appends the records of a later run. Once work has landed, the failed attempts of the runs before
+ * Appends the records of a later run. Once work is ready, the failed attempts of the runs before
  * it no longer matter.
  */
 export function joinDecided(before: Decided | undefined, after: Decided): Decided {
-  const landed = [...(before?.landed ?? []), ...after.landed];
-  const unlanded = after.landed.length > 0 ? undefined : before?.earlier;
-  const attempts = [...(unlanded?.attempts ?? []), ...after.earlier.attempts];
+  const ready = [...(before?.landed ?? []), ...after.landed];
+  const unfinished = after.landed.length > 0 ? undefined : before?.earlier;
+  const attempts = [...(unfinished?.attempts ?? []), ...after.earlier.attempts];
   const excess = (all: readonly unknown[]): number => Math.max(0, all.length - DECIDED_MAX);
   return {
-    landed: landed.slice(-DECIDED_MAX),
-    landedOmitted: (before?.landedOmitted ?? 0) + after.landedOmitted + excess(landed),
+    landed: ready.slice(-DECIDED_MAX),
+    landedOmitted: (before?.landedOmitted ?? 0) + after.landedOmitted + excess(ready),
     earlier: {
       attempts: attempts.slice(-DECIDED_MAX),
-      omitted: (unlanded?.omitted ?? 0) + after.earlier.omitted + excess(attempts),
+      omitted: (unfinished?.omitted ?? 0) + after.earlier.omitted + excess(attempts),
     },
   };
 }

@@ -77,10 +77,10 @@ export function buildVerdict(
   const { state, attempts, messages = [], needsReview = [] } = task;
 
   // A merge that nobody had to edit does not show that the work is complete.
-  const landed = tasks.filter((one) => one.state === READY);
+  const ready = tasks.filter((one) => one.state === READY);
   const last =
-    landed.findLast((each) => each.merge === undefined || each.evidence !== undefined) ??
-    landed.at(-1);
+    ready.findLast((each) => each.merge === undefined || each.evidence !== undefined) ??
+    ready.at(-1);
   const earlier = roundsOfEarlierRuns(stored);
   // The summary differs from the last round once a person has rewritten the branch.
   const before =
@@ -149,16 +149,18 @@ export function buildVerdict(
 }
 
 /**
- * The record of the work that has not landed if there is any, and otherwise of the last that has.
+ * The record of the work that is not ready if there is any, and otherwise of the last that is.
  * Merges are left out.
  */
 function decisionsField(tasks: RunView['tasks']): Pick<CodingVerdict, 'decisionRecord'> {
   const own = tasks.filter(({ merge }) => merge === undefined);
   const { state, attempts = [] } = own.findLast((one) => one.state !== READY) ?? own.at(-1) ?? {};
-  const landed = state === READY;
+  const isReady = state === READY;
   const { decisionRecord } =
-    (landed ? attempts.find(({ outcome }) => outcome === READY) : attempts.at(-1)) ?? {};
-  return decisionRecord === undefined ? {} : { decisionRecord: { ...decisionRecord, landed } };
+    (isReady ? attempts.find(({ outcome }) => outcome === READY) : attempts.at(-1)) ?? {};
+  return decisionRecord === undefined
+    ? {}
+    : { decisionRecord: { ...decisionRecord, landed: isReady } };
 }
 
 /**
@@ -187,12 +189,12 @@ function formatOutcome(
   task: work.TaskRecord,
   { outcome, cost, reviewCost, violations, verdicts = [] }: work.AttemptRecord,
 ): string {
-  const isLanded = outcome === READY;
+  const isReady = outcome === READY;
   return [
-    isLanded
+    isReady
       ? `ready as ${task.commit}`
       : [outcome, ...new Set(violations.map(({ rule }) => rule))].join(', '),
-    ...(isLanded ? task.verdicts : verdicts).map(
+    ...(isReady ? task.verdicts : verdicts).map(
       ({ check, status }) => `check ${check} ${CHECK_RESULTS[status] ?? status}`,
     ),
     cost === null ? 'unknown cost' : formatDollars(cost),

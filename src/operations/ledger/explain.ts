@@ -129,7 +129,7 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
 
 /**
  * The closing line for a task that has no ledger entry for a landing. In a fork (a run that was
- * copied from another), the task may have landed before the fork point.
+ * copied from another), the task may have become ready before the fork point.
  */
 function outcomeLine({
   spec,
@@ -233,7 +233,7 @@ function entryLines(
     task === subject ||
     (Array.isArray(tasks) && tasks.includes(subject)) ||
     (typeof key === 'string' && isKeyForTask(key, subject)) ||
-    // An entry with a related id counts, unless it names another task, such as one that landed in
+    // An entry with a related id counts, unless it names another task, such as one that was in
     // the same batch. An entry that the subject caused directly always counts.
     (relatedIds.has(header.id) && (typeof task !== 'string' || header.causation === subject)) ||
     header.causation === subject;

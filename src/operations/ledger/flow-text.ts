@@ -199,13 +199,13 @@ export function throwSite({ stack = '' }: ErrorInfo): string | undefined {
 }
 
 function formatCompletion(
-  { tries, edition, steps, results, usage, said_count: count }: Body,
+  { tries, edition: version, steps, results, usage, said_count: count }: Body,
   emitted: readonly unknown[],
 ): readonly string[] {
   const more = typeof count === 'number' ? ` and ${count - emitted.length} more` : '';
   return [
     ...(typeof tries === 'number' && tries > 1 ? [`attempt ${tries}`] : []),
-    ...(typeof edition === 'string' ? [`version ${edition}`] : []),
+    ...(typeof version === 'string' ? [`version ${version}`] : []),
     ...(Array.isArray(steps) && steps.length > 0 ? [`steps ${steps.join(', ')}`] : []),
     ...formatResults(results),
     ...formatUsage(usage),

@@ -170,20 +170,20 @@ export function plainTaskEntry(
   body: Body,
 ): { readonly plain?: string; readonly attempt?: number } {
   if (kind !== 'decision') return {};
-  const { fence, by } = body;
+  const { fence: attemptNumber, by } = body;
   if (TASK_DECISIONS.some((field) => field in body)) return { plain: formatEntry(kind, body) };
   if ('added' in body && typeof by === 'string') return { plain: `added to the run by ${by}` };
   if ('dismissed' in body) return { plain: formatEntry(kind, body) };
   if ('cancelled' in body) return { plain: `cancelled by ${String(by)}` };
   const isByPerson = 'refused' in body && typeof by === 'string';
   if (
-    typeof fence !== 'number' ||
+    typeof attemptNumber !== 'number' ||
     !(isByPerson || ATTEMPT_DECISIONS.some((field) => field in body))
   ) {
     return {};
   }
   const plain = formatAttempt(kind, isByPerson ? { ...body, refused: [] } : body);
-  return plain === null ? {} : { plain, attempt: fence };
+  return plain === null ? {} : { plain, attempt: attemptNumber };
 }
 
 function failureText(reason: string, body: Body): string {
@@ -204,10 +204,10 @@ function waitName(wait: string): string {
       );
 }
 
-function completionFacts({ tries, edition, instance, usage }: Body): string[] {
+function completionFacts({ tries, edition: version, instance, usage }: Body): string[] {
   return [
     ...(typeof tries === 'number' && tries > 1 ? [`in attempt ${tries}`] : []),
-    ...(typeof edition === 'string' ? [`version ${edition}`] : []),
+    ...(typeof version === 'string' ? [`version ${version}`] : []),
     ...(typeof instance === 'string' ? [`on the instance ${instance}`] : []),
     ...formatUsage(usage),
   ];

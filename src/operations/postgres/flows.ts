@@ -42,11 +42,11 @@ export async function openFlows(link: ClusterClient): Promise<Flows> {
     unreadable: await unreadRegions(link),
     // Promotes or rolls back a canary. The command goes to the first partition, which has the
     // fleet's name, and the other partitions adopt its decision.
-    async decide(name, canary, to, by) {
+    async decide(name, { agent, version }, to, by) {
       const result = await commandPartition(
         link,
         name,
-        { verb: 'decide', ...canary, to, by },
+        { verb: 'decide', agent, edition: version, to, by },
         `skein flow show ${name}`,
       );
       return result.ok ? { ok: true, value: 'live' } : result;

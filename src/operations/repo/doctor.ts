@@ -298,11 +298,15 @@ export async function examineHome(
   return { findings, halts: halts.ok ? halts.value : [] };
 }
 
-function runFinding({ run, phase, reason, landed, tasks }: RunRow): readonly Finding[] {
+function runFinding({ run, phase, reason, landed: readyCount, tasks }: RunRow): readonly Finding[] {
   if (phase === 'unreadable') return [warning(`run ${run}`, reason, `skein status ${run}`)];
   if (phase !== 'interrupted') return [];
   return [
-    warning(`run ${run}`, `interrupted; ${landed} of ${tasks} tasks done`, `skein resume ${run}`),
+    warning(
+      `run ${run}`,
+      `interrupted; ${readyCount} of ${tasks} tasks done`,
+      `skein resume ${run}`,
+    ),
   ];
 }
 

@@ -107,7 +107,7 @@ export async function outlineRun(
     const kind = dismissed.has(id) ? 'dismissed' : kindOf(task, isLive, byId);
     const {
       agent = '',
-      fence = 0,
+      fence: attemptNumber = 0,
       change = null,
       endedAt,
       startedAt: began = startedAt,
@@ -123,7 +123,7 @@ export async function outlineRun(
       title: rounds[0]!.spec.title,
       state: task.state,
       agent,
-      attempt: fence,
+      attempt: attemptNumber,
       detail: detailOf(task, kind, view),
       reasons: task.needsReview ?? [],
       change,

@@ -219,7 +219,7 @@ export interface Runs {
   reply(run: string, task: string, text: string, options?: ReplyOptions): Promise<Outcome<Replied>>;
   /**
    * Merges a commit into the run's branch. The merge is follow-up work for one of the run's tasks,
-   * and happens after that task has landed. The task's agent starts only if there are conflicts or
+   * and happens after that task is ready. The task's agent starts only if there are conflicts or
    * the checks fail. Resolves once the request is durable. If the run has ended, it is resumed in
    * this process. `options.id` defaults to an id derived from the commit.
    */
@@ -242,7 +242,7 @@ export interface Runs {
   ): Promise<Outcome<PullRequest>>;
   /**
    * Like `publish`, but creates a separate branch and pull request for each of `tasks` and for the
-   * tasks that they depend on. An empty list means every landed task. Each branch is checked before
+   * tasks that they depend on. An empty list means every ready task. Each branch is checked before
    * it is pushed. If a task fails, its result has a `problem`, and the other tasks are still
    * published.
    */

@@ -14,6 +14,7 @@ import { shownCommit } from '../shared/diff-marks.ts';
 import type { Surface } from '../shared/surface.ts';
 import { attemptEvidence } from '../shared/task-evidence.ts';
 import { groupRounds } from '../../features/runs/task-rounds.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 
 /**
  * Diffs and transcripts are recorded up to these limits, the most important first. The page says
@@ -98,7 +99,7 @@ async function recordAttempts(
   recorder: Recorder,
   { run: { spec }, tasks }: RunView,
 ): Promise<void> {
-  const rank = (outcome: string): number => (outcome === 'held' ? 0 : outcome === 'landed' ? 1 : 2);
+  const rank = (outcome: string): number => (outcome === 'held' ? 0 : outcome === READY ? 1 : 2);
   const attempts = tasks
     .flatMap((task) => task.attempts.map((attempt) => ({ task, attempt })))
     .toSorted((a, b) => rank(a.attempt.outcome) - rank(b.attempt.outcome))

@@ -12,7 +12,7 @@ import { clean, clip, type Style, symbol } from './terminal.ts';
 /** The current activity in one attempt at a task. */
 export interface Activity {
   readonly task: string;
-  /** The attempt's number. */
+  /** The attempt's number, under its name in the JSON output. */
   readonly fence: number;
   readonly role: 'agent' | 'reviewer';
   /**
@@ -146,7 +146,7 @@ class Tracker {
   hasEvents = false;
 
   constructor(key: Pick<Activity, 'task' | 'fence' | 'role'>, transcripts: RunTranscripts) {
-    this.#read = transcripts.watch(key);
+    this.#read = transcripts.watch({ task: key.task, attemptNumber: key.fence, role: key.role });
     this.activity = { ...key, doing: null, said: null };
   }
 

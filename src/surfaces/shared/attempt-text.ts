@@ -37,7 +37,8 @@ export function attemptRole(
   if (!isCandidate(attempt)) return '';
   // An interrupted candidate starts again under a new number.
   const counted = attempts.filter((each) => isCandidate(each) && each.outcome !== 'interrupted');
-  const position = counted.filter(({ fence }) => fence < attempt.fence).length + 1;
+  const position =
+    counted.filter(({ fence: attemptNumber }) => attemptNumber < attempt.fence).length + 1;
   return `candidate ${position}${planned !== undefined && position <= planned ? ` of ${planned}` : ''}`;
 }
 
@@ -78,7 +79,9 @@ export function newlySentBack(
   after: work.TaskRecord,
 ): { readonly fence: number; readonly reason: string }[] {
   const known = new Set(
-    before?.attempts.filter(({ outcome }) => outcome === 'sent-back').map(({ fence }) => fence),
+    before?.attempts
+      .filter(({ outcome }) => outcome === 'sent-back')
+      .map(({ fence: attemptNumber }) => attemptNumber),
   );
   return after.attempts.flatMap((attempt) => {
     if (attempt.outcome !== 'sent-back' || known.has(attempt.fence)) return [];

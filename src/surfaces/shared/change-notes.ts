@@ -1,5 +1,5 @@
 /**
- * The notes that are shown beside a landed or held change: what screening flagged in it, its
+ * The notes that are shown beside a ready or held change: what screening flagged in it, its
  * conflicts, the work that it lacks, and the files that were regenerated with it.
  */
 import type { work } from '../../features/runs/contracts/index.ts';
@@ -10,6 +10,7 @@ import {
 import { comparisonNotes, skipNotes } from '../../features/runs/contracts/completion.ts';
 import { describeLeftOut } from '../../features/runs/contracts/left-out.ts';
 import type { RunSummary } from './schema.ts';
+import { READY } from '../../features/runs/contracts/stored-names.ts';
 
 type Task = RunSummary['tasks'][number];
 
@@ -52,7 +53,7 @@ export function conflictNotes({ attempts, combined = [], needsReview = [] }: Tas
     .map((attempt) => {
       const resolutions = attempts.filter(({ resolves }) => resolves === attempt.fence);
       const passed = resolutions.find(({ outcome }) =>
-        ['landed', 'held', 'continued'].includes(outcome),
+        [READY, 'held', 'continued'].includes(outcome),
       );
       return (
         conflictText(attempt) +

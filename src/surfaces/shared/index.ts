@@ -128,7 +128,7 @@ export {
   continueCommands,
   continueSteps,
   type RunStep,
-  landedStatusText,
+  readyStatusText,
   tipVerdicts,
   unfinishedText,
   type Task,

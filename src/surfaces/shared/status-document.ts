@@ -133,7 +133,7 @@ function withIsoTime(halt: HaltRow): object {
 }
 
 /**
- * For each task that has not landed: what its agent is doing now (`doing`), or else the agent's
+ * For each task that is not ready: what its agent is doing now (`doing`), or else the agent's
  * last message (`said`).
  */
 function agentActivities(repository: string, { reading: { view, state } }: RunStatus): Activity[] {

@@ -34,7 +34,7 @@ const OUTCOMES: Readonly<Record<string, string>> = {
   'sent-back': 'sent back',
   candidate: 'waiting for other candidates',
   refused: 'rejected',
-  landed: 'accepted',
+  [READY]: 'accepted',
   held: 'needs review',
   nothing: 'no change',
   asked: 'needs input',
@@ -167,11 +167,11 @@ export function unfinishedText(summary: RunSummary): string {
 }
 
 /**
- * Describes a landed task. `completion` says whether it is verified. `accepted` lists the reasons
+ * Describes a ready task. `completion` says whether it is verified. `accepted` lists the reasons
  * why it needed review. Either a person approved them (`approvedBy`), or the run's settings allowed
  * them in advance.
  */
-export function landedStatusText({
+export function readyStatusText({
   completion: phrase = '',
   evidence,
   accepted = [],
@@ -185,7 +185,7 @@ export function landedStatusText({
   return kinds === '' ? completion : `${completion}; allowed in advance (${kinds})`;
 }
 
-/** The evidence of a landed or held task. */
+/** The evidence of a ready or held task. */
 export function taskEvidenceLines(task: Task, detail?: EvidenceDetail): string[] {
   const { state, evidence, merge } = task;
   if (evidence !== undefined) {
@@ -201,12 +201,12 @@ export function isHeldForReproduction({ state, needsReview = [] }: Task): boolea
 }
 
 /**
- * The check results for the branch's tip, or else the latest known ones. Null if nothing landed.
+ * The check results for the branch's tip, or else the latest known ones. Null if nothing is ready.
  */
 export function tipVerdicts(summary: RunSummary): readonly Verdict[] | null {
-  const landed = summary.tasks.filter((task) => task.state === READY && task.verdicts.length > 0);
+  const ready = summary.tasks.filter((task) => task.state === READY && task.verdicts.length > 0);
   return (
-    (landed.find((task) => task.commit === summary.tip.commit) ?? landed.at(-1))?.verdicts ?? null
+    (ready.find((task) => task.commit === summary.tip.commit) ?? ready.at(-1))?.verdicts ?? null
   );
 }
 
@@ -220,7 +220,7 @@ const STATE_LABELS: Partial<Record<work.TaskState, string>> = {
   ready: 'queued',
   queued: 'checking',
   landing: 'committing',
-  landed: 'ready',
+  [READY]: 'ready',
   held: 'needs review',
   'needs-input': 'needs input',
   open: 'not done',

@@ -20,8 +20,8 @@ export function taskConversation(rounds: readonly work.TaskRecord[]): Conversati
           attempt === attempts.at(-1),
       )
       .filter(
-        ({ fence }) =>
-          !messages.some((message) => message.from === 'agent' && message.fence === fence),
+        ({ fence: attemptNumber }) =>
+          !messages.some((message) => message.from === 'agent' && message.fence === attemptNumber),
       )
       .map(({ agent, said = '', explanation, fence, startedAt, durationMs }) => ({
         from: 'agent' as const,
@@ -34,13 +34,13 @@ export function taskConversation(rounds: readonly work.TaskRecord[]): Conversati
   // Only the ledger has the name of the person.
   const rejections = rounds
     .flatMap(({ attempts }) => attempts)
-    .flatMap(({ violations: [first], fence, startedAt, endedAt }) =>
+    .flatMap(({ violations: [first], fence: attemptNumber, startedAt, endedAt }) =>
       first?.rule === 'rejected-in-review'
         ? {
             from: 'person' as const,
             by: 'Rejected in review',
             text: first.detail,
-            fence: fence + 1,
+            fence: attemptNumber + 1,
             at: endedAt ?? startedAt,
           }
         : [],

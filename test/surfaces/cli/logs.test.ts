@@ -30,7 +30,7 @@ function repositoryWith(of: RunView) {
   const repository = temporaryDirectory('logs');
   const write = (id: string, entries: TranscriptEntry[], role?: 'reviewer') => {
     const writer = new TranscriptWriter(
-      transcriptPath(repositoryPlaces(repository), RUN, { task: id, fence: 1, role }),
+      transcriptPath(repositoryPlaces(repository), RUN, { task: id, attemptNumber: 1, role }),
     );
     writer.write(entries);
     writer.close();
@@ -140,7 +140,10 @@ describe('skein logs', () => {
       { ...payload, repository: home.repository },
       takeTranscript({ ...payload, repository: worker.repository }),
     );
-    const events = new RunTranscripts(home.repository, RUN).watch({ task: 'Parser', fence: 1 })();
+    const events = new RunTranscripts(home.repository, RUN).watch({
+      task: 'Parser',
+      attemptNumber: 1,
+    })();
     expect(events.slice(-2).map(({ type }) => type)).toEqual(['tool-result', 'denial']);
   });
 });

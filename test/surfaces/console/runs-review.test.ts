@@ -121,7 +121,7 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
       (text) => `${JSON.stringify({ at: 1, type: 'message', text })}\n`,
     );
     appendFileSync(
-      transcriptPath(repositoryPlaces(top), '1', { task: 'ship', fence: 1 }),
+      transcriptPath(repositoryPlaces(top), '1', { task: 'ship', attemptNumber: 1 }),
       messages.join(''),
     );
     await ui.goto('/runs/1/tasks/ship?attempt=1&tab=transcript');

@@ -41,10 +41,10 @@ async function align(
   if (statuses[0] === null) return;
   for (const { name: agent, canary } of agents) {
     if (canary === undefined) continue;
-    const { edition } = canary;
+    const { version } = canary;
     const releases = statuses.map(
       (status) =>
-        status?.agents.find(({ name, release }) => name === agent && release?.edition === edition)
+        status?.agents.find(({ name, release }) => name === agent && release?.edition === version)
           ?.release ?? null,
     );
     const verdict = fleetVerdict(canary, releases);
@@ -56,7 +56,7 @@ async function align(
           : [
               link.request(one, {
                 op: 'advance-canary',
-                advance: { agent, edition, from: release.share, why: step.why },
+                advance: { agent, edition: version, from: release.share, why: step.why },
               }),
             ],
       );
@@ -68,7 +68,7 @@ async function align(
       behind.map((one) =>
         node.ask(
           { host: partitionHost(node.fleet.name, one) },
-          { verb: 'decide', agent, edition, ...verdict },
+          { verb: 'decide', agent, edition: version, ...verdict },
         ),
       ),
     );

@@ -76,7 +76,7 @@ function mergeAgent(parts: readonly AgentStatus[]): AgentStatus {
  */
 function mergeRelease(parts: readonly AgentStatus[]): AgentStatus['release'] {
   const all = parts.flatMap(({ release }) => release ?? []);
-  const same = all.filter(({ edition }) => edition === all[0]!.edition);
+  const same = all.filter(({ edition: version }) => version === all[0]!.edition);
   const shown = same.find(({ state }) => state === 'trying') ?? same[0];
   if (shown === undefined) return null;
   const state = same.every((one) => one.state === shown.state) ? shown.state : 'trying';

@@ -38,8 +38,8 @@ export interface Draw {
   readonly reserved: number;
 }
 
-export function drawId(task: string, fence: number): string {
-  return `${task}/${fence}`;
+export function drawId(task: string, attemptNumber: number): string {
+  return `${task}/${attemptNumber}`;
 }
 
 /** The price of one attempt, unless the agent is expected to report its cost. */

@@ -1,5 +1,5 @@
 /**
- * Describes how well a landed task's completion was verified. JSON and commit messages have a fixed
+ * Describes how well a ready task's completion was verified. JSON and commit messages have a fixed
  * phrase, and people read a label.
  */
 

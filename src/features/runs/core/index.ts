@@ -1,6 +1,6 @@
 /**
  * Exports of the deterministic core of a run, which makes every decision from the baseline checks
- * to the last landed commit.
+ * to the last ready commit.
  */
 export { WorkActor, type WorkView } from './work-actor.ts';
 export { agentScopes } from '../agents/core/halted-agents.ts';

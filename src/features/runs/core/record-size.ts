@@ -13,7 +13,7 @@ import { isContender } from './records.ts';
  */
 export const ATTEMPTS_MAX = 250;
 const RECORD_CHARS_MAX = 256 * 1024;
-// Enough for the run's checks and the task's own; checks of landed tasks come last and may be
+// Enough for the run's checks and the task's own; checks of ready tasks come last and may be
 // dropped.
 const VERDICTS_MAX = 300;
 

@@ -21,7 +21,7 @@ const attempt = (outcome: work.AttemptRecord['outcome'], path: string): work.Att
   files: [{ path, status: 'renamed', added: 1, removed: 0, binary: false }],
   filesTotal: 3,
 });
-const landed = (id: string): work.TaskRecord => ({
+const readyTask = (id: string): work.TaskRecord => ({
   ...newTask(spec(id), 0),
   state: 'landed',
   commit: 'c'.repeat(40),
@@ -29,11 +29,11 @@ const landed = (id: string): work.TaskRecord => ({
 
 it('the result of a task that an earlier release landed lists the files of its landed attempt, and a held task has none', () => {
   const attempts = [attempt('landed', 'good.js'), attempt('outscored', 'other.js')];
-  expect(readyTaskResult({ ...landed('a'), attempts })).toMatchObject({
+  expect(readyTaskResult({ ...readyTask('a'), attempts })).toMatchObject({
     files: [{ path: 'good.js', status: 'modified' }],
     filesOmitted: 2,
   });
-  expect(readyTaskResult({ ...landed('a'), state: 'held', attempts })).toBeNull();
+  expect(readyTaskResult({ ...readyTask('a'), state: 'held', attempts })).toBeNull();
 });
 
 it('limits the size of the results that a task receives from 256 dependencies, and counts the omitted ones', () => {
@@ -43,7 +43,7 @@ it('limits the size of the results that a task receives from 256 dependencies, a
   }));
   const landedChange = { files, filesOmitted: 0, signatures: [], signaturesOmitted: 0 };
   const tasks = new Map(
-    Array.from({ length: 256 }, (_, i) => [`t${i}`, { ...landed(`t${i}`), landedChange }]),
+    Array.from({ length: 256 }, (_, i) => [`t${i}`, { ...readyTask(`t${i}`), landedChange }]),
   );
   const { results, resultsOmitted } = dependencyResults(spec('last', [...tasks.keys()]), tasks);
   expect(JSON.stringify(results).length).toBeLessThan(50 * 1024);

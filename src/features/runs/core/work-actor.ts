@@ -1,11 +1,11 @@
 /**
- * The `work` actor takes one run from its baseline checks to its last landed commit. It makes every
+ * The `work` actor takes one run from its baseline checks to its last ready commit. It makes every
  * decision, and leaves all I/O to activities. This file routes each input to the part of the actor
  * that handles it. The parts share one `RunState`.
  *
- *   task:  waiting ─▶ ready ─▶ preparing ─▶ working ─▶ taking ─▶ vetting ─▶ queued ─▶ landing ─▶ landed
- *                       ▲       (clone)     (agent)    (diff)    (quick checks) │
- *                       └────────────────────── rejected ───────────────────────┘
+ *   task:  waiting ─▶ RUNNABLE ─▶ preparing ─▶ working ─▶ taking ─▶ vetting ─▶ queued ─▶ landing ─▶ READY
+ *                        ▲         (clone)     (agent)    (diff)    (quick checks) │
+ *                        └─────────────────────── rejected ────────────────────────┘
  *
  * task-states.ts says which fields each state has, and task-transitions.ts how a task enters it.
  *

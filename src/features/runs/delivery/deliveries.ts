@@ -17,7 +17,7 @@ const RUNS_KEPT = 500;
 const io = { exec: direct };
 
 /**
- * Where a landed task is now. `missing` means that neither the run's branch nor the checked-out one
+ * Where a ready task is now. `missing` means that neither the run's branch nor the checked-out one
  * has it.
  */
 export interface TaskPlace {
@@ -28,7 +28,7 @@ export interface TaskPlace {
 }
 
 export interface Delivered {
-  /** By landed task. Empty if `commits` was not given, or if git failed. */
+  /** By ready task. Empty if `commits` was not given, or if git failed. */
   readonly places: ReadonlyMap<string, TaskPlace>;
   /**
    * The checked-out branch and the tasks whose commits it contains, even after a rebase or squash.
@@ -39,7 +39,7 @@ export interface Delivered {
   readonly pullRequests: readonly string[];
   /**
    * Returns the URL of the pull request that contains a task. A pull request for the task's own
-   * branch comes first. Otherwise it is the run's pull request, if the task had landed before the
+   * branch comes first. Otherwise it is the run's pull request, if the task was ready before the
    * run's last push. For a follow-up, `follows` is the original task, whose branch it shares.
    */
   pullRequestOf(task: string, follows: string | undefined): string | null;
@@ -82,12 +82,12 @@ export class Deliveries {
 
   /**
    * Returns the deliveries of a run. `startedAt` distinguishes it from an earlier run with the same
-   * number, and `landed` is the number of its landed tasks.
+   * number, and `landed` is the number of its ready tasks.
    */
   async read({
     run,
     startedAt,
-    landed,
+    landed: readyCount,
     commits,
   }: {
     readonly run: string;
@@ -95,14 +95,14 @@ export class Deliveries {
     readonly landed: number;
     readonly commits?: RunCommits | undefined;
   }): Promise<Delivered> {
-    if (landed === 0) {
+    if (readyCount === 0) {
       return { places: new Map(), landing: null, pullRequests: [], pullRequestOf: () => null };
     }
     const cached: CachedRun = this.#runs.get(`${run} ${startedAt}`) ?? {};
     this.#runs.set(`${run} ${startedAt}`, cached);
     if (this.#runs.size > RUNS_KEPT) this.#runs.delete(this.#runs.keys().next().value!);
     const ledger = await readRunLedger(this.#repository, run, Date.parse(startedAt ?? ''));
-    const key = `${landed} ${ledger.pushed} ${ledger.urls.size}`;
+    const key = `${readyCount} ${ledger.pushed} ${ledger.urls.size}`;
     if (cached.pushedTasks?.key !== key) {
       cached.pushedTasks = { key, found: this.#readPushed(run, ledger) };
     }

@@ -538,7 +538,7 @@ function nextSteps(view: RunView, { todo, tasks }: LandRefusal): string[] {
 
 /**
  * Whether `skein land` may go ahead although a check gives no usable result. It may if the run
- * itself landed work despite such a check, which happens in two cases:
+ * itself accepted work despite such a check, which happens in two cases:
  * - A person allowed or approved it.
  * - The run had no user-written (`given`) task, so nothing was held for review.
  */

@@ -21,18 +21,18 @@ export async function editsOfAttempt(
   site: CheckoutSite,
   view: RunView,
   id: string,
-  fence: number,
+  attemptNumber: number,
 ): Promise<Edits> {
   const { run } = view.run.spec;
   const task = view.tasks.find(({ spec }) => spec.id === id)!;
   const current = currentTask(view.tasks, id)!;
   const next = `skein explain ${run} ${shellWord(id)}`;
   const step = { action: 'try-again' } as const;
-  const picked = task.attempts.find((attempt) => attempt.fence === fence);
+  const picked = task.attempts.find((attempt) => attempt.fence === attemptNumber);
   if (picked?.change == null) {
     throw new ProblemError({
       kind: 'usage',
-      what: `task ${id} has no attempt ${fence} with a change`,
+      what: `task ${id} has no attempt ${attemptNumber} with a change`,
       next,
       step,
     });
@@ -40,7 +40,7 @@ export async function editsOfAttempt(
   if (picked.outcome === task.state) {
     throw new ProblemError({
       kind: 'refused',
-      what: `task ${id} has the change of attempt ${fence} already`,
+      what: `task ${id} has the change of attempt ${attemptNumber} already`,
       next,
       step,
     });

@@ -24,7 +24,7 @@ import {
 import { taskSlug } from '../workspace/io/repository/names.ts';
 import {
   type Blocked,
-  type LandedCommit,
+  type ReadyCommit,
   Transplant,
 } from '../workspace/io/repository/transplant.ts';
 import type { work } from '../contracts/index.ts';
@@ -205,11 +205,11 @@ interface Target {
 }
 
 interface TaskCommits {
-  readonly all: readonly LandedCommit[];
+  readonly all: readonly ReadyCommit[];
   /** Those that the task's branch still lacks. */
-  readonly pending: readonly LandedCommit[];
+  readonly pending: readonly ReadyCommit[];
   /** `pending` without merges. */
-  readonly newWork: readonly LandedCommit[];
+  readonly newWork: readonly ReadyCommit[];
   /** Whether all of the task's own work was merged, or removed by people. */
   readonly isDone: boolean;
 }
@@ -393,7 +393,7 @@ class TaskPublisher {
     const dropped = remote.removedAmong(unpublished);
     const pending = unpublished.filter((commit) => !dropped.includes(commit));
 
-    const isWork = (commit: LandedCommit): boolean => !this.#isMergeTask(commit.task);
+    const isWork = (commit: ReadyCommit): boolean => !this.#isMergeTask(commit.task);
     const newWork = pending.filter(isWork);
     if (merged.length === 0 && dropped.some(isWork)) throw remote.refusal(newWork);
     const hasPullRequest = pulls.open?.url !== undefined || merged.length > 0;
@@ -607,7 +607,7 @@ class TaskPublisher {
   async #build(
     { task, remote: { tip: pushed }, stack, target: { base } }: Proposal,
     { tip, landings }: RunHistory,
-    pending: readonly LandedCommit[],
+    pending: readonly ReadyCommit[],
     placement: Placement,
   ): Promise<{ readonly ok: true; readonly commit: string; readonly from: string } | Blocked> {
     const { site, service, objects } = this.#context;

@@ -57,8 +57,8 @@ export async function recheck(
       });
       const { tree } = await readCommit(gitIo, plan.to, { cwd: repository, asUser: true });
 
-      const landed = new Set(plan.commits.map((commit) => commit.task));
-      const tasks = view.tasks.filter((task) => landed.has(task.spec.id));
+      const plannedIds = new Set(plan.commits.map((commit) => commit.task));
+      const tasks = view.tasks.filter((task) => plannedIds.has(task.spec.id));
       const taskChecks = [...new Set(tasks.flatMap((task) => task.spec.checks))];
       const payload: work.CheckPayload = {
         run,

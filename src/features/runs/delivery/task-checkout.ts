@@ -213,7 +213,7 @@ function checkoutLocation({ places }: CheckoutSite, run: string, slug: string): 
 }
 
 /**
- * Returns the task's newest change and the commit that it is based on. If the task has landed or
+ * Returns the task's newest change and the commit that it is based on. If the task is ready or
  * has no change, both are the tip of the run's branch.
  */
 export function latestWork(

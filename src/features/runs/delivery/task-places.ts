@@ -1,5 +1,5 @@
 /**
- * Finds which of a run's landed tasks a branch has now, after whatever people have done with git
+ * Finds which of a run's ready tasks a branch has now, after whatever people have done with git
  * since.
  */
 import { type Commit, CommitLog } from '../history/earlier-work/commit-log.ts';
@@ -13,7 +13,7 @@ import { parseLandingKeys } from '../workspace/io/repository/landing.ts';
 import { RECHECKED_TRAILER } from './core/commit-message.ts';
 
 /**
- * What a run's records say: the commit that it started from, and the commit of each landed task.
+ * What a run's records say: the commit that it started from, and the commit of each ready task.
  */
 export interface RunCommits {
   readonly base: string;

@@ -154,9 +154,9 @@ export function runCharges(view: RunView): RunCharge[] {
   };
   const attemptId = (
     task: work.TaskRecord,
-    { fence, startedAt }: work.AttemptRecord,
+    { fence: attemptNumber, startedAt }: work.AttemptRecord,
     agent: string,
-  ): string => `${task.spec.id}/${fence}/${startedAt}/${agent}`;
+  ): string => `${task.spec.id}/${attemptNumber}/${startedAt}/${agent}`;
 
   const ended: RunCharge[] = [];
   const running: RunCharge[] = [];

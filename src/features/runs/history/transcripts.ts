@@ -30,7 +30,7 @@ export type { TranscriptEvent, TranscriptKey };
 /** Events of one attempt's agent, or of its reviewer. */
 export interface Transcript {
   readonly task: string;
-  /** The attempt's number. */
+  /** The attempt's number, under its name in the JSON output. */
   readonly fence: number;
   readonly role: 'agent' | 'reviewer';
   readonly agent: string;
@@ -72,7 +72,7 @@ export class RunTranscripts {
     const path = transcriptPath(this.#places, this.#run, key);
     if (!existsSync(path)) return null;
     const role = key.role === 'reviewer' ? 'reviewer' : 'agent';
-    return this.#readNewEvents(path, { task: key.task, fence: key.fence, role, agent });
+    return this.#readNewEvents(path, { task: key.task, fence: key.attemptNumber, role, agent });
   }
 
   /**
@@ -93,7 +93,7 @@ export class RunTranscripts {
 
       const transcript = this.#readNewEvents(path, {
         task: task ?? named.slug,
-        fence: named.fence,
+        fence: named.attemptNumber,
         role: named.role,
         agent: '',
       });
@@ -190,5 +190,5 @@ export function keepTranscript(payload: work.AgentPayload, bytes: Buffer): void 
 }
 
 function transcriptKey({ task, fence: attemptNumber, role }: work.AgentPayload): TranscriptKey {
-  return { task: task.id, fence: attemptNumber, role };
+  return { task: task.id, attemptNumber, role };
 }

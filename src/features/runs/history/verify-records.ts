@@ -72,7 +72,7 @@ interface LedgerState {
 export interface Inherited {
   readonly sums: RunTotals;
   readonly tasks: number;
-  /** The hash of all attempts that had landed or been refused at the time of the fork. */
+  /** The hash of all attempts that were ready or refused at the time of the fork. */
   readonly decided: string;
   readonly limits: work.Limits;
   readonly asked: string;
@@ -247,8 +247,8 @@ function compareWithLedger(
   }
 
   for (const { spec, attempts } of tasks) {
-    for (const { fence, decisionRecord } of attempts) {
-      const name = attemptLabel(spec.id, fence);
+    for (const { fence: attemptNumber, decisionRecord } of attempts) {
+      const name = attemptLabel(spec.id, attemptNumber);
       // A very large task record drops the decisions of old attempts, and a fork's ledger lacks the
       // hashes that it inherited.
       if (
@@ -355,16 +355,16 @@ function describeRunEnd({
 
 function recordedAttempts(tasks: RunView['tasks']): (readonly [string, Attempt])[] {
   return tasks.flatMap(({ spec, state, commit, attempts }) =>
-    attempts.map(({ fence, agent, cost, outcome }) => {
-      const landed =
+    attempts.map(({ fence: attemptNumber, agent, cost, outcome }) => {
+      const readyEnd =
         state === READY ? `landed as ${commit}` : `landed, though its task is ${state}`;
       const end =
         outcome === READY
-          ? landed
+          ? readyEnd
           : outcome === 'refused' || outcome === 'agent-failed'
             ? 'refused'
             : '';
-      return [attemptLabel(spec.id, fence), { agent, cost: cost ?? 0, end }] as const;
+      return [attemptLabel(spec.id, attemptNumber), { agent, cost: cost ?? 0, end }] as const;
     }),
   );
 }
@@ -373,8 +373,8 @@ function taskSpec({ spec }: work.TaskRecord): work.TaskSpec {
   return spec;
 }
 
-function attemptLabel(task: string, fence: number): string {
-  return `attempt ${fence} of task ${task}`;
+function attemptLabel(task: string, attemptNumber: number): string {
+  return `attempt ${attemptNumber} of task ${task}`;
 }
 
 function hashAttempts(attempts: readonly (readonly [string, Attempt])[]): string {
@@ -424,8 +424,8 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
   const decisions = new Map<string, string>();
   const addedTasks: LedgerState['found'][number][] = [];
 
-  const updateAttempt = (task: string, fence: number, what: Partial<Attempt>): void => {
-    const name = attemptLabel(task, fence);
+  const updateAttempt = (task: string, attemptNumber: number, what: Partial<Attempt>): void => {
+    const name = attemptLabel(task, attemptNumber);
     attempts.set(name, { ...attempts.get(name), ...what });
   };
 
@@ -456,20 +456,31 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
         decisions.set(attemptLabel(cost.task, cost.fence), cost.decisionsHash);
       }
     } else if (kind === 'effect') {
-      const { task, fence, agent, landed } = body as {
+      const {
+        task,
+        fence: attemptNumber,
+        agent,
+        landed: readyCommit,
+      } = body as {
         task: string;
         fence: number;
         agent: string;
         landed: string;
       };
       sums = sums && { ...sums, landed: sums.landed + 1 };
-      updateAttempt(task, fence, { agent, end: `landed as ${landed}` });
+      updateAttempt(task, attemptNumber, { agent, end: `landed as ${readyCommit}` });
     } else if (kind === 'checkpoint') {
       end = describeRunEnd(body as unknown as work.RunRecord);
       records = (body['records'] as string | undefined) ?? null;
     } else if (kind === 'decision') {
-      const { task, fence, agent } = body as { task: string; fence: number; agent: string };
-      if (body['refused'] !== undefined) updateAttempt(task, fence, { agent, end: 'refused' });
+      const {
+        task,
+        fence: attemptNumber,
+        agent,
+      } = body as { task: string; fence: number; agent: string };
+      if (body['refused'] !== undefined) {
+        updateAttempt(task, attemptNumber, { agent, end: 'refused' });
+      }
       // If an ended run is opened only to record a delivery, a dismissal or an external action,
       // such as a push, no record changes. So restore the hash that `host.started` cleared.
       if ((body['delivered'] ?? body['dismissed'] ?? body['sent']) !== undefined && end !== '') {

@@ -60,11 +60,11 @@ export async function reserveDailyBudget(
     const now = Date.now();
     const state = { ...before };
     const recorded = new Set<string>();
-    let sittings = 0;
+    let sessions = 0;
     for (const { run: other, view, isLive } of await runs()) {
       Object.assign(state, entriesFromRecords(before, other, view, isLive));
       recorded.add(other);
-      if (other === run) sittings = view.run.sittings;
+      if (other === run) sessions = view.run.sittings;
     }
 
     const own = { at: now, ...state[run], spent: state[run]?.spent ?? 0, open: 0 };
@@ -83,7 +83,7 @@ export async function reserveDailyBudget(
     return [
       {
         ...Object.fromEntries(stored),
-        [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } },
+        [run]: { ...own, open: share, taken: { sittings: sessions, by: ownIdentity(), at: now } },
       },
       { ok: true, value: available },
     ];
@@ -196,12 +196,12 @@ function entriesFromRecords(
 ): BudgetState {
   const now = Date.now();
   const before = state[run];
-  const { startedAt, sittings } = view.run;
+  const { startedAt, sittings: sessions } = view.run;
   const use = { ...budgetUseByRun(view, isLive, now), startedAt, lastAt: lastActive(view, now) };
 
   // A live process has just reserved for this run, but its session is not in the records yet. Keep
   // that reservation.
-  if (before?.taken?.sittings === sittings && before.open > 0) {
+  if (before?.taken?.sittings === sessions && before.open > 0) {
     return { [run]: { ...use, open: before.open, taken: before.taken } };
   }
 

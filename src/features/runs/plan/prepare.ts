@@ -467,7 +467,7 @@ function toPlanView(
       claims: task.claims,
       checks: task.checks,
       start: rows.get(task.id)?.start ?? 0,
-      finish: rows.get(task.id)?.landed ?? 0,
+      finish: rows.get(task.id)?.ready ?? 0,
       critical: critical.has(task.id),
       ...firstRoute(task, order),
     })),

@@ -147,9 +147,9 @@ export function rehearse(
       agentsAtOnce: limits.agentsMax,
       makespanMs: spread(all.map(({ endedAt }) => endedAt)),
       attempts,
-      wouldLand: atLeast(all.map(({ landed }) => landed.length)),
+      wouldLand: atLeast(all.map(({ readyAt }) => readyAt.length)),
       wouldLandInTime: atLeast(
-        all.map(({ landed }) => landed.filter((at) => at <= limits.wallTime).length),
+        all.map(({ readyAt }) => readyAt.filter((at) => at <= limits.wallTime).length),
       ),
       cost:
         price === null ? null : { low: attempts.p50 * price.low, high: attempts.p90 * price.high },
@@ -189,7 +189,7 @@ interface SimulatedRun {
   /** Measured from the start of the run. */
   readonly endedAt: Millis;
   readonly attempts: number;
-  readonly landed: readonly Millis[];
+  readonly readyAt: readonly Millis[];
 }
 
 const SIMULATED_AGENT: work.AgentSpec = {
@@ -271,7 +271,7 @@ class RehearsalScenario implements Scenario {
   /** The attempts whose change will fail the checks, as `<task>/<attemptNumber>`. */
   readonly #flawed = new Set<string>();
   /** The time of each landing. */
-  readonly #landed: Millis[] = [];
+  readonly #readyAt: Millis[] = [];
   /** The time at which each check slot becomes free. */
   readonly #checkSlotsFreeAt: Millis[];
   #attempts = 0;
@@ -326,7 +326,7 @@ class RehearsalScenario implements Scenario {
   result(): SimulatedRun {
     const run = this.#run;
     const endedAt = run === null || run.endedAt === null ? TIME_MAX : run.endedAt - run.startedAt;
-    return { endedAt, attempts: this.#attempts, landed: this.#landed };
+    return { endedAt, attempts: this.#attempts, readyAt: this.#readyAt };
   }
 
   /**
@@ -527,8 +527,8 @@ class RehearsalScenario implements Scenario {
   *#land({ commit }: work.LandPayload): Steps<work.LandResult> {
     yield { at: 'moved', wait: GIT_MS };
     // One update of the branch may land several changes.
-    const landed = this.#trees.get(commit)?.length ?? 0;
-    while (this.#landed.length < landed) this.#landed.push(this.#simulation.now);
+    const readyCount = this.#trees.get(commit)?.length ?? 0;
+    while (this.#readyAt.length < readyCount) this.#readyAt.push(this.#simulation.now);
     return { status: 'done', value: { ok: true, commit, already: false } };
   }
 

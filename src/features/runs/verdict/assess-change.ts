@@ -22,7 +22,7 @@ const TESTS_NAMED = 3;
 const NAME_CHARS_MAX = 200;
 
 interface Candidate {
-  readonly fence: number;
+  readonly attemptNumber: number;
   readonly tree: string;
 }
 
@@ -32,7 +32,7 @@ export function assessActivity(
 ): ActivityFunction<work.AssessPayload, work.AssessResult> {
   return async ({ compose, withoutOlderTests, rivals, ...payload }, io) => {
     const trees = await TreeEditor.open(io, checks.options.places, payload);
-    const own = { fence: payload.fence, tree: await trees.readTreeId(payload.commit) };
+    const own = { attemptNumber: payload.fence, tree: await trees.readTreeId(payload.commit) };
     const check = async (
       composition: work.ComposePayload | undefined,
     ): Promise<work.CheckResult> => {
@@ -68,8 +68,8 @@ export function assessActivity(
       io,
       base: await trees.readTreeId(payload.evidence.parent),
     };
-    for (const { fence, change } of rivals) {
-      const rival = { fence, tree: await trees.readTreeId(change) };
+    for (const { fence: attemptNumber, change } of rivals) {
+      const rival = { attemptNumber, tree: await trees.readTreeId(change) };
       crossTests.push(
         ...(await crossTest(site, own, rival)),
         ...(await crossTest(site, rival, own)),
@@ -146,7 +146,14 @@ async function crossTest(
   if (failing.length === 0) return [];
 
   const named = failing.slice(0, TESTS_NAMED).map((test) => truncate(test, NAME_CHARS_MAX, ''));
-  return [{ codeOf: subject.fence, testsOf: author.fence, failed: failing.length, failing: named }];
+  return [
+    {
+      codeOf: subject.attemptNumber,
+      testsOf: author.attemptNumber,
+      failed: failing.length,
+      failing: named,
+    },
+  ];
 }
 
 function runsTests({ kind }: work.CheckSpec): boolean {

@@ -51,7 +51,7 @@ const GREP_PATHS_MAX = 200;
  * of checks count:
  * - `payload.checks`: the run's checks.
  * - `payload.spec.checks`: the task's own.
- * - `payload.guards`: those of tasks that have already landed.
+ * - `payload.guards`: those of tasks that are already ready.
  */
 export async function readChange(
   payload: Pick<work.TakePayload, 'repository' | 'base' | 'checks' | 'guards'> & {

@@ -17,7 +17,7 @@ export async function reachedExits(
   { trees, newTree, files }: Change,
 ): Promise<work.ReviewReason[]> {
   // `compared` has the verdicts of the run's checks before and after the change, and `guards` has
-  // those of landed tasks' checks.
+  // those of ready tasks' checks.
   const { compared, guards } = runs.accepted;
   const all = [...compared.flatMap(({ after }) => after ?? []), ...guards];
   const passed = [

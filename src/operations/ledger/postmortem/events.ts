@@ -301,7 +301,7 @@ function controlEvent(body: Body): LedgerEvent | null {
     };
   }
   if (typeof release !== 'object' || release === null) return null;
-  const { edition, state, share, why } = release as Body;
+  const { edition: version, state, share, why } = release as Body;
   // `trying` means that the canary runs beside the stable version.
   const stateText =
     state === 'trying'
@@ -309,7 +309,7 @@ function controlEvent(body: Body): LedgerEvent | null {
       : `was ${displayValue(state).replace('-', ' ')}`;
   return {
     kind: 'canary',
-    text: `Version ${displayValue(edition)} of the agent ${displayValue(body['agent'])} ${stateText}${reasonSuffix(why)}`,
+    text: `Version ${displayValue(version)} of the agent ${displayValue(body['agent'])} ${stateText}${reasonSuffix(why)}`,
   };
 }
 

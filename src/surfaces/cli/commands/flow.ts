@@ -131,7 +131,7 @@ async function runSubcommand(
   }
   const by = surface.env['USER'] ?? 'operator';
   const decided = unwrap(
-    await found.decide(name, { agent: agent.name, edition: release.edition }, to, by),
+    await found.decide(name, { agent: agent.name, version: release.edition }, to, by),
   );
   const document = {
     schema: 'skein.flow-decided.v1',
@@ -339,11 +339,11 @@ const sum = (
 ): number => agents.reduce((all, agent) => all + agent[what], 0);
 
 /**
- * Returns the version without its hash, such as `2` for the edition `2 a1b2c3d4`. The hash only
+ * Returns the version without its hash, such as `2` for `2 a1b2c3d4`. The hash only
  * distinguishes different source code under the same version.
  */
-function versionLabel({ edition }: Release): string {
-  return edition.slice(0, edition.lastIndexOf(' '));
+function versionLabel({ edition: version }: Release): string {
+  return version.slice(0, version.lastIndexOf(' '));
 }
 
 /**

@@ -76,10 +76,10 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
  */
 export function compareAgents(run: RunSummary): Comparison {
   const attempts = run.tasks.flatMap((task) => task.attempts);
-  const landedCount = (name: string): number =>
+  const countReady = (name: string): number =>
     attempts.filter((attempt) => attempt.agent === name && attempt.outcome === READY).length;
   const names = [...new Set(attempts.map((attempt) => attempt.agent))].toSorted(
-    (a, b) => landedCount(b) - landedCount(a) || (a < b ? -1 : 1),
+    (a, b) => countReady(b) - countReady(a) || (a < b ? -1 : 1),
   );
   const hasAttempted = (task: Task, name: string): boolean =>
     task.attempts.some((attempt) => attempt.agent === name);
@@ -122,19 +122,19 @@ function computeFigures(tasks: readonly Task[], isCounted: (attempt: Attempt) =>
   const attempts = tasks.flatMap((task) => task.attempts.filter(isCounted));
   const count = (test: (attempt: Attempt) => boolean): number =>
     attempts.filter((each) => each.role === undefined && test(each)).length;
-  const landedTasks = tasks.filter((task) =>
+  const readyTasks = tasks.filter((task) =>
     task.attempts.some((each) => each.outcome === READY && isCounted(each)),
   );
   const known = attempts.flatMap((attempt) => (attempt.cost === 'unknown' ? [] : [attempt.cost]));
-  const landed = count((attempt) => attempt.outcome === READY);
+  const readyCount = count((attempt) => attempt.outcome === READY);
   return {
     tasks: tasks.length,
-    landed,
+    landed: readyCount,
     attempts: count(() => true),
     refused: count(isRejected),
     saidDone: count((attempt) => SUBMITTED_OUTCOMES.has(attempt.outcome) && attempt.filesTotal > 0),
-    verified: landedTasks.filter((task) => task.verified === true).length,
-    confirmed: landedTasks.filter((task) => task.confirmed === true).length,
+    verified: readyTasks.filter((task) => task.verified === true).length,
+    confirmed: readyTasks.filter((task) => task.confirmed === true).length,
     outscored: count((attempt) => attempt.outcome === 'outscored'),
     workMs: attempts.reduce((total, attempt) => total + (attempt.durationMs ?? 0), 0),
     cost:
@@ -167,14 +167,14 @@ function sum(all: readonly Figures[]): Figures {
 function summarySentence(sides: Comparison['sides'], totals: readonly Figures[]): string {
   if (totals.every((each) => each.attempts === 0)) return 'There are no attempts to compare.';
   const each = sides.map(({ label }, i) => {
-    const { landed, tasks, saidDone, workMs, cost } = totals[i]!;
+    const { landed: readyCount, tasks, saidDone, workMs, cost } = totals[i]!;
     const price =
       cost === 'unknown' ? 'an unknown cost' : `a cost of ${costAmount(cost, totals[i]!)}`;
-    const landedText = `${label} finished ${landed} of ${plural(tasks, 'task')}`;
+    const finishedText = `${label} finished ${readyCount} of ${plural(tasks, 'task')}`;
     // With more than two sides, time and cost are left to the table.
     return sides.length > 2
-      ? `${landedText} and submitted ${plural(saidDone, 'change')}`
-      : `${landedText} in ${formatDuration(workMs)} of agent time at ${price}; it submitted ${plural(saidDone, 'change')}`;
+      ? `${finishedText} and submitted ${plural(saidDone, 'change')}`
+      : `${finishedText} in ${formatDuration(workMs)} of agent time at ${price}; it submitted ${plural(saidDone, 'change')}`;
   });
   return `${each.join(sides.length > 2 ? '; ' : '. ')}.`;
 }
@@ -215,14 +215,23 @@ export function compareText(comparison: Comparison, style: Style): string[] {
     'cost',
   ].map(dim);
   const rows = sides.map(({ label }, i): Cell[] => {
-    const { landed, refused, attempts, saidDone, verified, confirmed, outscored, workMs, cost } =
-      totals[i]!;
-    // Highlight the "verified" cell of a side if some of its submitted changes neither landed nor
+    const {
+      landed: readyCount,
+      refused,
+      attempts,
+      saidDone,
+      verified,
+      confirmed,
+      outscored,
+      workMs,
+      cost,
+    } = totals[i]!;
+    // Highlight the "verified" cell of a side if some of its submitted changes neither won nor
     // lost to a rival.
-    const verifiedTone: Cell['tone'] = landed + outscored < saidDone ? 'alarm' : 'plain';
+    const verifiedTone: Cell['tone'] = readyCount + outscored < saidDone ? 'alarm' : 'plain';
     return [
       { text: clean(label), tone: 'strong' },
-      { text: String(landed) },
+      { text: String(readyCount) },
       { text: String(refused) },
       { text: String(attempts) },
       { text: String(saidDone) },
@@ -253,12 +262,12 @@ export function compareText(comparison: Comparison, style: Style): string[] {
 
 function taskCell(figure: Figures | null): Cell {
   if (figure === null || figure.attempts === 0) return { text: 'not attempted', tone: 'dim' };
-  const { landed, attempts, refused, saidDone, outscored, workMs, cost } = figure;
+  const { landed: readyCount, attempts, refused, saidDone, outscored, workMs, cost } = figure;
   if (attempts === 0 && workMs > 0) {
     return { text: `reproduction, ${formatDuration(workMs)}`, tone: 'dim' };
   }
   const what =
-    landed > 0
+    readyCount > 0
       ? 'finished'
       : outscored > 0
         ? 'outscored'
@@ -273,6 +282,6 @@ function taskCell(figure: Figures | null): Cell {
     attempts === 1 ? '' : outscored > 0 ? ` (${attempts} attempts)` : ` after ${attempts} attempts`;
   return {
     text: `${what}${tries}, ${formatDuration(workMs)}${price}`,
-    tone: landed > 0 ? 'plain' : refused > 0 ? 'alarm' : 'dim',
+    tone: readyCount > 0 ? 'plain' : refused > 0 ? 'alarm' : 'dim',
   };
 }

@@ -23,7 +23,7 @@ import { conflictResolutionOptions } from './resolve-options.ts';
 import { askWhichTask } from './chosen-task.ts';
 import { heldLines, rememberedPart } from './report.ts';
 import { createRunDisplay, superviseRun } from './supervise.ts';
-import { landedStatusText } from '../../shared/summary-text.ts';
+import { readyStatusText } from '../../shared/summary-text.ts';
 import { keepReport } from '../../report/write.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { summarise } from '../../shared/summary.ts';
@@ -31,7 +31,7 @@ import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 import { dismissedTasks } from '../../../features/runs/delivery/dismissals.ts';
 import { readChangeSizes } from '../../../features/runs/history/task-change.ts';
-import { READY } from '../../../features/runs/contracts/stored-names.ts';
+import { READY, RUNNABLE } from '../../../features/runs/contracts/stored-names.ts';
 
 /**
  * Exits with 0 once every rejection is recorded, or every approved change is on the run's branch
@@ -229,12 +229,15 @@ function nextCommands({ run, tasks: all, endedAt }: RunSummary): string[] {
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : []));
   const review = [...replies, ...(hasTaskIn('held') ? [`skein review ${run}`] : [])];
   if (endedAt === null) return [...review, `skein status ${run}`];
-  if (hasTaskIn('ready', 'queued') || (!hasTaskIn('held', 'needs-input') && hasTaskIn('waiting'))) {
+  if (
+    hasTaskIn(RUNNABLE, 'queued') ||
+    (!hasTaskIn('held', 'needs-input') && hasTaskIn('waiting'))
+  ) {
     return [...review, `skein resume ${run}`];
   }
   const retry = hasTaskIn('open') ? [`skein resume ${run}`] : [];
   const land =
-    hasTaskIn('held') || (hasTaskIn('open') && !hasTaskIn('landed')) ? [] : [`skein land ${run}`];
+    hasTaskIn('held') || (hasTaskIn('open') && !hasTaskIn(READY)) ? [] : [`skein land ${run}`];
   return [...review, ...retry, ...land];
 }
 
@@ -250,7 +253,7 @@ function resultLines(
   if (task.state === READY) {
     return [
       `${id} is ready as ${task.commit!.slice(0, 9)}`,
-      ...wrap(style, clean(landedStatusText(task)), 2),
+      ...wrap(style, clean(readyStatusText(task)), 2),
     ];
   }
   if (task.state === 'held') {

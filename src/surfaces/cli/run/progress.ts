@@ -69,7 +69,7 @@ export interface Details {
 
 /**
  * Renders the headline, the running checks and probes, one row per active task, and a count of the
- * remaining tasks. A task is active from the preparation of its clone until it has landed. In the
+ * remaining tasks. A task is active from the preparation of its clone until it is ready. In the
  * state `vetting`, its change is being evaluated or reviewed.
  */
 export function frame(
@@ -334,7 +334,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       }
       if (
         attempt.resolves !== undefined &&
-        old?.attempts.some(({ fence }) => fence === attempt.fence) !== true
+        old?.attempts.some(({ fence: attemptNumber }) => attemptNumber === attempt.fence) !== true
       ) {
         news.push(
           clip(

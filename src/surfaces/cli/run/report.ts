@@ -44,7 +44,7 @@ import {
   stopReasonText,
   unfinishedText,
   continueCommands,
-  landedStatusText,
+  readyStatusText,
   taskEvidenceLines,
   tipVerdicts,
   costText,
@@ -61,7 +61,7 @@ const OUTCOME_EXPLANATIONS: Record<Exclude<Attempt['outcome'], 'conflict'>, stri
   reproduced: 'wrote the reproduction',
   'sent-back': 'sent back',
   candidate: 'waiting for competing candidates',
-  landed: 'accepted',
+  [READY]: 'accepted',
   held: 'needs review',
   outscored: 'another candidate scored higher',
   nothing: 'proposed no change',
@@ -220,8 +220,8 @@ function dismissedPart(run: string, tasks: readonly Task[], style: Style): strin
   ];
 }
 
-function finishedLines(landed: readonly Task[], style: Style): string[] {
-  const rows = landed.map((task): Cell[] => {
+function finishedLines(finished: readonly Task[], style: Style): string[] {
+  const rows = finished.map((task): Cell[] => {
     const winner = task.attempts.findLast((attempt) => attempt.outcome === READY);
     // For a task that a goal found, `vet` is the result of the goal's judge. `closed` lists the
     // items that the change fixed, such as lint findings, and `more` counts further ones.
@@ -241,12 +241,12 @@ function finishedLines(landed: readonly Task[], style: Style): string[] {
   return table(style, rows, [2, 1]).flatMap((line, i) => [
     line,
     ...[
-      landedStatusText(landed[i]!),
-      ...taskEvidenceLines(landed[i]!, 'brief'),
-      filesText(landed[i]!, FILES_SHOWN),
-      ...changeNotes(landed[i]!),
+      readyStatusText(finished[i]!),
+      ...taskEvidenceLines(finished[i]!, 'brief'),
+      filesText(finished[i]!, FILES_SHOWN),
+      ...changeNotes(finished[i]!),
     ].flatMap((text) => dimLines(style, text)),
-    ...messageLines(landed[i]!.lastMessage, style),
+    ...messageLines(finished[i]!.lastMessage, style),
   ]);
 }
 
@@ -327,7 +327,7 @@ export function heldLines(task: Task, style: Style, max = Infinity): string[] {
       ),
     ...(more > 0 ? dimLines(style, `and ${more} more`) : []),
     ...[
-      landedStatusText(task),
+      readyStatusText(task),
       ...taskEvidenceLines(task, max === Infinity ? 'full' : 'brief'),
       filesText(task, max === Infinity ? max : FILES_SHOWN),
       ...changeNotes(task),
@@ -525,7 +525,7 @@ function suggestedPart({ tasks, agentsFound }: RunSummary, style: Style): string
 function openPart(summary: RunSummary, style: Style): string[] {
   const unfinished = summary.tasks.filter(
     (task) =>
-      !['landed', 'held', 'needs-input'].includes(task.state) &&
+      ![READY, 'held', 'needs-input'].includes(task.state) &&
       !isSuggestion(task) &&
       !task.dismissed,
   );
@@ -778,7 +778,7 @@ function checkNames(verdicts: readonly Verdict[]): string {
   return verdicts.map((verdict) => clean(verdict.check)).join(', ');
 }
 
-/** The check results on the last landed commit, or on the base commit if nothing landed. */
+/** The check results on the last ready commit, or on the base commit if nothing is ready. */
 function checksLine(summary: RunSummary, style: Style): string[] {
   const verdicts = tipVerdicts(summary) ?? summary.baseline?.verdicts ?? [];
   if (verdicts.length === 0) {
@@ -872,7 +872,7 @@ function footer(summary: RunSummary, style: Style): string[] {
 /** Lists a run's unfinished tasks with all their attempts, for a user who takes them over. */
 export function openTasks(summary: RunSummary, style: Style): string[] {
   const open = wholeTaskDocuments(summary.tasks).filter(
-    (task) => !['landed', 'blocked'].includes(task.state),
+    (task) => ![READY, 'blocked'].includes(task.state),
   );
   const reportLine =
     summary.report === null

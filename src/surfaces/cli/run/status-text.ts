@@ -36,18 +36,19 @@ import { countTasks, wholeTasks } from '../../../features/runs/task-rounds.ts';
 import { deliveredTasks, wholeTaskDocuments } from '../../shared/whole-tasks.ts';
 import { collapsedLines, groupTasks } from '../../shared/collapsed-tasks.ts';
 import { conflictText } from '../../shared/change-notes.ts';
+import { READY, RUNNABLE } from '../../../features/runs/contracts/stored-names.ts';
 
 /** The name of the symbol to show for each task state. */
 const STATE_SYMBOLS = {
   waiting: 'waiting',
-  ready: 'waiting',
+  [RUNNABLE]: 'waiting',
   preparing: 'working',
   working: 'working',
   taking: 'working',
   vetting: 'working',
   queued: 'queued',
   landing: 'queued',
-  landed: 'success',
+  [READY]: 'success',
   open: 'open',
   failed: 'open',
   blocked: 'blocked',

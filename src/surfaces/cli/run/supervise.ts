@@ -288,8 +288,8 @@ async function closeNotifier(notifier: Notifier, runs: Runs, run: string): Promi
 }
 
 /**
- * Warns if changes landed although nothing passed at the start, not even a single test. The checks
- * could then not have detected a regression.
+ * Warns if changes became ready although nothing passed at the start, not even a single test. The
+ * checks could then not have detected a regression.
  */
 function uncheckedWarning({ run, tasks }: RunView): string[] {
   if (run.baseline === null || run.landed === 0) return [];

@@ -49,7 +49,7 @@ export function taskStory(
     };
   });
   const others = told.filter(
-    ({ attempt }) => !task.attempts.some(({ fence }) => fence === attempt),
+    ({ attempt }) => !task.attempts.some(({ fence: attemptNumber }) => attemptNumber === attempt),
   );
   const passages = [...others, ...attempts].toSorted((a, b) => a.at - b.at);
   // A reply can follow the commit, and begins the next round.

@@ -1,6 +1,6 @@
 /**
  * A flow on a simulated host that dies between any two steps, and an agent of it with a next
- * edition. A good one takes over, one that fails is rolled back and never called again, and whoever
+ * version. A good one takes over, one that fails is rolled back and never called again, and whoever
  * waits for the agent sees nothing of either. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
@@ -29,7 +29,7 @@ const SEEDS = Math.max(3, Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 300) / 
 const [COUNT, ITEMS] = [600, 40];
 const [SHOP, TILL] = ['host:test/aaaaaaaaaaaa', 'host:test/bbbbbbbbbbbb'];
 const [Asked, Billed] = [of('shop.event.asked.v1'), of('shop.event.billed.v1')];
-const EDITION = '2 abcd';
+const VERSION = '2 abcd';
 const agent: FlowAgent = {
   name: 'bill',
   inputs: [Asked],
@@ -41,7 +41,7 @@ const agent: FlowAgent = {
   timeoutMs: 20_000,
   scopes: [],
   retry: { baseMs: 20, capMs: 200, triesMax: 6 },
-  canary: { edition: EDITION, share: 50, costMax: 50_000 },
+  canary: { version: VERSION, share: 50, costMax: 50_000 },
 };
 
 interface StartedAttempt {
@@ -113,13 +113,13 @@ class Shop implements Scenario {
     return {
       orphan: true,
       *run(
-        { message, stateOf, edition, now },
+        { message, stateOf, edition: version, now },
         { random },
       ): Generator<ActivityStep, ActivityOutcome<Completed>, void> {
         const data = message.data as unknown as Data;
-        note(data, edition === EDITION, now);
+        note(data, version === VERSION, now);
         yield { at: 'asking', wait: random.below(60) };
-        if (edition === EDITION && !isGood) {
+        if (version === VERSION && !isGood) {
           return { status: 'failed', retryable: data.n % 2 === 0, detail: 'cannot count' };
         }
         const count = countOf(stateOf) + 1;
@@ -181,7 +181,7 @@ class Shop implements Scenario {
         canaries.lastIndexOf(false) > canaries.indexOf(true) &&
         canaries.includes(true)
       ) {
-        reportViolation('edition', `i${n} went back to the edition before`);
+        reportViolation('version', `i${n} went back to the version before`);
       }
     }
   }

@@ -464,13 +464,13 @@ describe('a fleet', () => {
         },
       },
     );
-    const edition = { agent: 'bill', edition: bill.plan.canary!.edition };
+    const trial = { agent: 'bill', version: bill.plan.canary!.version };
     const first = await open({ agents: [bill] });
-    await decideCanary(home, 'shop', edition, 'promoted', 'ann');
+    await decideCanary(home, 'shop', trial, 'promoted', 'ann');
     await first.send(Asked, { item: 'a', n: 1 });
     await working.promise;
     await flows.pop()!.close();
-    await decideCanary(home, 'shop', edition, 'rolled-back', 'ann');
+    await decideCanary(home, 'shop', trial, 'rolled-back', 'ann');
     const again = await open({ agents: [bill] });
     await again.settled();
     expect(calls).toBe(1);

@@ -104,14 +104,14 @@ it('lands exactly once when rerun after a crash at any step', async () => {
   for (const step of repository.LAND_STEPS) {
     forgetLandings(b);
     await expect(b.land(composed.commit, b.base, 't', dyingAt(step))).rejects.toThrow('crash');
-    const landed = step !== 'verified';
+    const isReady = step !== 'verified';
     expect(await repository.recoverLandings(b.io, b.top, b.run), step).toEqual(
-      landed ? [{ task: 't', fence: 1, commit: composed.commit, run: b.run }] : [],
+      isReady ? [{ task: 't', attemptNumber: 1, commit: composed.commit, run: b.run }] : [],
     );
     expect(await b.land(composed.commit, b.base), step).toEqual({
       ok: true,
       commit: composed.commit,
-      already: landed,
+      already: isReady,
       commits: [composed.commit],
     });
     expect(sh(b.top, 'rev-list', '--count', `${b.base}..skein/${b.run}`), step).toBe('1');
@@ -137,15 +137,15 @@ it('lands a batch atomically, even with a crash at any step', async () => {
     await expect(b.land(last, b.base, 'three', dyingAt(step), chain.slice(0, 2))).rejects.toThrow(
       'crash',
     );
-    const landed = step !== 'verified';
+    const isReady = step !== 'verified';
     const there = (await repository.recoverLandings(b.io, b.top, b.run)).map(
       ({ task, commit: at }) => ({ task, commit: at }),
     );
-    expect(there, step).toEqual(landed ? chain : []);
+    expect(there, step).toEqual(isReady ? chain : []);
     expect(await b.land(last, b.base, 'three', {}, chain.slice(0, 2)), step).toEqual({
       ok: true,
       commit: last,
-      already: landed,
+      already: isReady,
       commits: chain.map((one) => one.commit),
     });
     expect(sh(b.top, 'rev-list', '--count', `${b.base}..skein/${b.run}`), step).toBe('3');
@@ -311,8 +311,8 @@ it('reads landed tasks and their fencing tokens from the branch, oldest first', 
   const first = await b.attempt('a task: with words', { 'x.txt': 'x' });
   const second = await b.attempt('two', { 'y.txt': 'y' }, first);
   expect(await repository.recoverLandings(b.io, b.top, b.run)).toEqual([
-    { task: 'a task: with words', fence: 1, commit: first, run: b.run },
-    { task: 'two', fence: 1, commit: second, run: b.run },
+    { task: 'a task: with words', attemptNumber: 1, commit: first, run: b.run },
+    { task: 'two', attemptNumber: 1, commit: second, run: b.run },
   ]);
 });
 

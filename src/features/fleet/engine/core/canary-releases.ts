@@ -17,11 +17,11 @@ import type { Effects } from './tables.ts';
 
 /**
  * Tells a partition to raise a canary's share of the messages from `from` percent to the next
- * level. It is sent when the combined counts of all partitions allow that. `edition` is the
- * canary's version.
+ * level. It is sent when the combined counts of all partitions allow that.
  */
 export interface Advance {
   readonly agent: string;
+  /** The canary's version. */
   readonly edition: string;
   readonly from: number;
   readonly why: string;
@@ -99,12 +99,12 @@ export class CanaryReleases {
    * counted against the stable version.
    */
   judge(item: Item, ms: number | null, isLast: boolean, now: Millis, out: Effects): void {
-    const { agent, edition = null, returned } = item.record;
+    const { agent, edition: version = null, returned } = item.record;
     const canary = this.#canaries.get(agent);
     if (canary === undefined || returned !== undefined) return;
     const before = canary.release;
     const decided = canary.recordAttempt(
-      edition,
+      version,
       { isFirst: item.record.tries.length === 0, isLast, ms },
       now,
     );
@@ -113,11 +113,11 @@ export class CanaryReleases {
   }
 
   /** Applies an operator's promotion or rollback, and replies to the sender. */
-  decide({ agent, edition, to, by }: flow.Decide, now: Millis, out: Effects): void {
+  decide({ agent, edition: version, to, by }: flow.Decide, now: Millis, out: Effects): void {
     const canary = this.#canaries.get(agent);
-    if (canary?.release.edition !== edition) {
+    if (canary?.release.edition !== version) {
       return out.answer({
-        refused: `${agent} has no canary version ${edition}: check the current one with skein flow show`,
+        refused: `${agent} has no canary version ${version}: check the current one with skein flow show`,
       });
     }
     const decided = canary.decide(to, `decided by ${by}`, now);
@@ -128,9 +128,9 @@ export class CanaryReleases {
     return out.answer({ share: canary.release.share });
   }
 
-  advance({ agent, edition, from, why }: Advance, now: Millis, out: Effects): void {
+  advance({ agent, edition: version, from, why }: Advance, now: Millis, out: Effects): void {
     const canary = this.#canaries.get(agent);
-    const decided = canary?.release.edition === edition ? canary.advance(from, why, now) : null;
+    const decided = canary?.release.edition === version ? canary.advance(from, why, now) : null;
     if (decided === null) return;
     out.put(RELEASE_TABLE, agent, canary!.release);
     this.#recordDecision(agent, decided, now, out);

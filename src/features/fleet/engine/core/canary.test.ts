@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Canary, fleetStep } from './canary.ts';
 
-const PLAN = { edition: '2', share: 50, costMax: 100_000 };
+const PLAN = { version: '2', share: 50, costMax: 100_000 };
 
 /** A partition in which each version has had `count` messages. Both fail on `failed` of them. */
 function partition(count: number, failed = 0, plan = PLAN): Canary {

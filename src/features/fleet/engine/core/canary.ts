@@ -51,6 +51,7 @@ export interface Tally {
  * canary.
  */
 export interface Release {
+  /** The canary's version. */
   readonly edition: string;
   /** `trying` means that the canary runs beside the stable version. */
   readonly state: 'trying' | 'promoted' | 'rolled-back';
@@ -112,7 +113,7 @@ export class Canary {
     this.#plan = plan;
     this.#slo = slo;
 
-    const { edition: version, share } = plan;
+    const { version, share } = plan;
     const isSameRelease =
       stored?.edition === version && (stored.state !== 'trying' || stored.asked === share);
     this.#release = isSameRelease ? stored : newRelease(plan, now);
@@ -209,7 +210,7 @@ export class Canary {
   }
 }
 
-function newRelease({ edition: version, share }: CanaryPlan, now: Millis): Release {
+function newRelease({ version, share }: CanaryPlan, now: Millis): Release {
   return {
     edition: version,
     state: 'trying',

@@ -203,7 +203,7 @@ export interface CanaryPlan {
    * The version id. It changes with the handler's source, and a version that was rolled back is
    * only tried again under a new id.
    */
-  readonly edition: string;
+  readonly version: string;
   /** The percentage of the agent's messages that the canary receives at first. */
   readonly share: number;
   /**

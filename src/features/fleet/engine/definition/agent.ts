@@ -431,7 +431,7 @@ function handlingAgent(
   const state = defineState(plan, options);
   const run = (payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> => {
     const chosen =
-      canary !== undefined && payload.edition === plan.canary?.edition ? canary.handler : handler;
+      canary !== undefined && payload.edition === plan.canary?.version ? canary.handler : handler;
     return runHandler({ plan, handler: chosen, state }, payload, io, flow);
   };
   const lists = { inputs: [...(inputs ?? [])], outputs: plan.outputs, offers: plan.offers ?? [] };
@@ -556,14 +556,14 @@ function buildAgentPlan(
 }
 
 /**
- * Builds the plan of a canary. Its version id (`edition`) includes a hash of the handler's source,
+ * Builds the plan of a canary. Its version id includes a hash of the handler's source,
  * so that a corrected handler gets a new trial after a rollback. `costMax` is `maxFailurePercent`
  * in failures per million messages.
  */
 function buildCanaryPlan(canary: CanaryOptions<unknown>): CanaryPlan {
   const { version, maxFailurePercent: percent = MAX_FAILURE_PERCENT } = canary;
   return {
-    edition: `${version} ${sha256Hex(String(canary.handler)).slice(0, 8)}`,
+    version: `${version} ${sha256Hex(String(canary.handler)).slice(0, 8)}`,
     share: canary.share ?? CANARY_SHARE_PERCENT,
     costMax: Math.round(percent * 10_000),
   };

@@ -313,9 +313,9 @@ class HandlerRun implements SuspendedRun {
    * again from the top.
    */
   resume(payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome> | undefined {
-    const { attempt, edition, run = 0 } = this.#payload;
+    const { attempt, edition: version, run = 0 } = this.#payload;
     const isNext =
-      payload.run === run + 1 && payload.attempt === attempt && payload.edition === edition;
+      payload.run === run + 1 && payload.attempt === attempt && payload.edition === version;
     if (
       !isNext ||
       payload.compensating === true ||

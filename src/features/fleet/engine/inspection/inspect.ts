@@ -91,17 +91,17 @@ function storePath(home: string, name: string): string {
  */
 export type CanaryDecisionEffect = 'live' | 'noted';
 
-/** Promotes or rolls back the canary version `edition` of an agent. `by` names the operator. */
+/** Promotes or rolls back a canary version of an agent. `by` names the operator. */
 export async function decideCanary(
   home: string,
   name: string,
-  { agent, edition }: { readonly agent: string; readonly edition: string },
+  { agent, version }: { readonly agent: string; readonly version: string },
   to: ReleaseDecision,
   by: string,
 ): Promise<Outcome<CanaryDecisionEffect>> {
   const nextCommand = `skein flow show ${name}`;
   const store = storePath(home, name);
-  const answer = await askHost(store, { verb: 'decide', agent, edition, to, by });
+  const answer = await askHost(store, { verb: 'decide', agent, edition: version, to, by });
   // A string means that no host has answered. The decision is then written to the canary's record
   // in the store.
   if (typeof answer !== 'string') {
@@ -115,7 +115,7 @@ export async function decideCanary(
         (one) => one.actor === FLOW_ACTOR && one.table === RELEASE_TABLE && one.key === agent,
       );
       const release = record === undefined ? null : parseRecordValue(RELEASE_TABLE, record.value);
-      if (release?.edition !== edition) return null;
+      if (release?.edition !== version) return null;
       const decided = decideRelease(release, to, `decided by ${by}`, now);
       if (decided === null) return null;
       return {

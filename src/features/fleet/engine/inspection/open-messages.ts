@@ -163,9 +163,8 @@ async function readPayload(
 ): Promise<AgentPayload | null> {
   const stored = await readMessage(store, key);
   if (stored === undefined) return null;
-  // `edition` is a canary version. `named`, `restart` and `repeat` determine the idempotency keys
-  // of the steps.
-  const { now = record.from, run = 1, edition, named, restart, repeat } = record;
+  // `named`, `restart` and `repeat` determine the idempotency keys of the steps.
+  const { now = record.from, run = 1, edition: version, named, restart, repeat } = record;
   const lane = plan.order === 'all' ? 'all' : record.orderingKey;
   let state: Json[] = [];
   for (const owner of lane === undefined ? [] : possibleOwners(plan.name, lane)) {
@@ -177,7 +176,7 @@ async function readPayload(
       ? shardRequestKey(record.caller?.key ?? record.owner, message)
       : undefined;
   const optional = Object.entries({
-    edition: edition && plan.canary?.edition,
+    edition: version && plan.canary?.version,
     named,
     restart,
     repeat,

@@ -61,7 +61,7 @@ export class RunTrace {
 
   /** Starts the span of a run. Returns null if no tracer provider is registered. */
   static start(source: TraceSource, agent: string, payload: AgentPayload): RunTrace | null {
-    const { message, trace, attempt, run, edition } = payload;
+    const { message, trace, attempt, run, edition: version } = payload;
     const parent = trace === undefined ? message : unpackTrace(trace);
     const isSystem = isSystemAgent(agent);
     const span = isSystem
@@ -82,7 +82,7 @@ export class RunTrace {
           'gen_ai.operation.name': 'invoke_agent',
           'gen_ai.agent.name': agent,
           'gen_ai.agent.id': `agent:${source.name}/${agent}`,
-          'gen_ai.agent.version': edition,
+          'gen_ai.agent.version': version,
         });
       }
     }

@@ -164,7 +164,7 @@ export async function replayWith(
 
     const { agent, payload, idempotencyKey, said: recorded } = completion;
     const { plan, run } = agentsByName.get(agent)!;
-    const version = useCanary && plan.canary !== undefined ? { edition: plan.canary.edition } : {};
+    const version = useCanary && plan.canary !== undefined ? { edition: plan.canary.version } : {};
     const blobs = offlineBlobs(files);
     const replayed = await run(
       { ...payload, ...version },

@@ -3,7 +3,7 @@
  * parts. The `prefix` comes before the task. It holds the repository map, which lists files with
  * their main symbols, and the repository's skills (`SKILL.md` instruction files). It is made from
  * the run's base commit, so it is identical for every task, machine and session, and a model server
- * can cache it. The `delta` follows the task, and describes what has landed since that commit.
+ * can cache it. The `delta` follows the task, and describes what became ready since that commit.
  */
 import type { work } from '../../contracts/index.ts';
 import { resolveContextSettings, parseModelArgv } from '../io/model/model-config.ts';
@@ -11,7 +11,7 @@ import type { Briefing } from '../io/activity-dependencies.ts';
 import { changeLines } from '../io/results-text.ts';
 import { direct } from '../../../../runtime/embedded/index.ts';
 import { GitObjects, isCredentialFile } from './git-objects.ts';
-import { describeChange } from './landed-changes.ts';
+import { describeChange } from './ready-changes.ts';
 import { repositoryMap } from './repository-map.ts';
 import { skillsText } from './skills-text.ts';
 

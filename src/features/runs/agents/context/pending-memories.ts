@@ -79,21 +79,23 @@ export function runsWithPending({ home }: Places): string[] {
  * after the entry's file.
  */
 export function pendingMemoryAction(
-  { kind, fence }: PendingMemory,
+  { kind, fence: attemptNumber }: PendingMemory,
   task: work.TaskRecord | undefined,
 ): 'learn' | 'wait' | 'drop' {
   if (kind === 'objection') return 'learn';
-  if (task === undefined || task.fence < fence) return 'wait';
+  if (task === undefined || task.fence < attemptNumber) return 'wait';
   if (kind === 'lesson') {
-    if (task.attempts.some((attempt) => attempt.fence >= fence && attempt.outcome === READY)) {
+    if (
+      task.attempts.some((attempt) => attempt.fence >= attemptNumber && attempt.outcome === READY)
+    ) {
       return 'learn';
     }
     return task.state === 'failed' || task.state === READY ? 'drop' : 'wait';
   }
   const [proposingAttempt, ...later] = task.attempts
-    .filter((attempt) => attempt.fence >= fence)
+    .filter((attempt) => attempt.fence >= attemptNumber)
     .toSorted((a, b) => a.fence - b.fence);
-  if (proposingAttempt?.fence !== fence) return 'drop';
+  if (proposingAttempt?.fence !== attemptNumber) return 'drop';
   if (kind === 'rejection') {
     if (proposingAttempt.violations.some(({ rule }) => rule === 'rejected-in-review')) {
       return 'learn';

@@ -37,9 +37,9 @@ export async function withRevertsMarked(
       ),
     );
     for (const commit of reverts) {
-      for (const [landed, isApplied] of await history.add(commit)) {
-        if (isApplied) reverted.delete(landed);
-        else reverted.add(landed);
+      for (const [readyCommit, isApplied] of await history.add(commit)) {
+        if (isApplied) reverted.delete(readyCommit);
+        else reverted.add(readyCommit);
       }
     }
   } catch (error) {

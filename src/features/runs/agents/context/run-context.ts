@@ -13,7 +13,7 @@ import { GitObjects } from './git-objects.ts';
 export { decisionLines, resultLines } from '../io/results-text.ts';
 
 /**
- * Returns the results of all landed tasks. If `task` is given, returns only the results of that
+ * Returns the results of all ready tasks. If `task` is given, returns only the results of that
  * task's dependencies, followed by its own result.
  */
 export function readyResults({ tasks }: RunView, task?: work.TaskSpec): work.TaskResult[] {

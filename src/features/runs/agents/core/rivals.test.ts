@@ -32,12 +32,12 @@ const vet = (closed: readonly string[]): work.VetResult => ({
 });
 
 const attempt = (
-  fence: number,
+  attemptNumber: number,
   name: string,
   outcome: work.AttemptRecord['outcome'],
   closed: readonly string[] = [],
 ): work.AttemptRecord => ({
-  fence,
+  fence: attemptNumber,
   agent: name,
   base: 'base',
   tier: 1,
@@ -49,7 +49,7 @@ const attempt = (
   failure: 'said',
   cost: null,
   durationMs: 1,
-  change: `change ${fence}`,
+  change: `change ${attemptNumber}`,
   patch: null,
   files: [],
   filesTotal: 0,

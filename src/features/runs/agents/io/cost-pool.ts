@@ -42,8 +42,11 @@ export class CostPool {
     this.#recorded = recorded;
   }
 
-  join({ task, fence, agent }: PooledPayload, onStop: () => void = () => {}): PooledAttempt {
-    const id = drawId(task.id, fence);
+  join(
+    { task, fence: attemptNumber, agent }: PooledPayload,
+    onStop: () => void = () => {},
+  ): PooledAttempt {
+    const id = drawId(task.id, attemptNumber);
     const member: Member = { agent: agent.name, cost: 0, answerCost: 0, over: null, onStop };
     this.#members.set(id, member);
     return {
@@ -63,8 +66,8 @@ export class CostPool {
   }
 
   /** Stops an attempt at a limit that another machine keeps. */
-  stop({ task, fence }: PooledPayload, over: work.Over): void {
-    const member = this.#members.get(drawId(task.id, fence));
+  stop({ task, fence: attemptNumber }: PooledPayload, over: work.Over): void {
+    const member = this.#members.get(drawId(task.id, attemptNumber));
     if (member === undefined) return;
     member.over = over;
     member.onStop();

@@ -1,5 +1,5 @@
 /**
- * Formats the results of landed tasks and the decisions of agents, for a prompt or for display.
+ * Formats the results of ready tasks and the decisions of agents, for a prompt or for display.
  * Does no I/O.
  */
 import type { work } from '../../contracts/index.ts';

@@ -25,7 +25,7 @@ export function startDirectory({ agent, role, task }: work.AgentPayload): string
 
 /**
  * Returns the absolute start directory, creating it if needed. Throws if the path has a symbolic
- * link, because an earlier task could have landed a link that leads out of the workspace.
+ * link, because an earlier task could have committed a link that leads out of the workspace.
  */
 export function enterDirectory(payload: work.AgentPayload): string {
   const directory = startDirectory(payload);

@@ -2,7 +2,7 @@
  * The run's side of the connection to remote workers. Each worker machine runs `skein worker` in
  * its own clone of the repository. There an agent gets a private clone, its task and its limits,
  * just as it would locally. Its change comes back as a git pack and is applied to the attempt's
- * local clone, from where it is collected, checked and landed as usual.
+ * local clone, from where it is collected, checked and committed as usual.
  *
  *   work.workspace (local) ─▶ work.agent ─ remote slot free? ─▶ send base ─▶ clone, run agent ─▶ return change
  *                                        └ no: run locally                   (on the worker)     └▶ apply to the local clone

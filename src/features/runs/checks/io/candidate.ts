@@ -3,13 +3,13 @@
  * three groups of checks:
  * - the repository's checks ("shared"), which are compared with the baseline;
  * - the commands that the candidate's own tasks list (`taskChecks`), which must pass;
- * - the commands of tasks that have already landed (`guards`), which must pass too.
+ * - the commands of tasks that are already ready (`guards`), which must pass too.
  *
  * The comparison with the baseline is the "landing rule", injected as `judge`. The class `Judge`
  * applies it, and is unrelated to a goal's judge.
  *
  * "Unstable" checks and tests gave different results on the same tree. "Earlier tests" are the old
- * versions of tests that a landed change edited. Later changes must still pass those versions. An
+ * versions of tests that a ready change edited. Later changes must still pass those versions. An
  * "unusable" check cannot show whether a change made things worse.
  */
 import type { work } from '../../contracts/index.ts';
@@ -229,7 +229,7 @@ async function judgeRuns(
   const outcome = await judge.decide(shared, diagnosis);
   const violations = [
     ...outcome.violations,
-    ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, taskSpecs[at]!.landed)),
+    ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, taskSpecs[at]!.readyTask)),
   ];
   if (violations.length > 0) {
     return { ...(await buildResult(violations)), ...optionalList('flaky', flaky, FLAKY_MAX) };
@@ -256,7 +256,7 @@ async function judgeRuns(
     { verdicts, unstable: judge.unstable, collided: runs.collided },
     io,
   );
-  const ownChecks = taskVerdicts.filter((_, at) => taskSpecs[at]!.landed === null);
+  const ownChecks = taskVerdicts.filter((_, at) => taskSpecs[at]!.readyTask === null);
   const reasons = [
     ...added,
     ...outcome.review,
@@ -287,7 +287,7 @@ async function judgeRuns(
       payload,
       compared: outcome.compared,
       taskChecks: ownChecks,
-      guards: taskVerdicts.filter((_, at) => taskSpecs[at]!.landed !== null),
+      guards: taskVerdicts.filter((_, at) => taskSpecs[at]!.readyTask !== null),
       unstable: [...judge.unstable, ...flaky, ...flakes.suspects],
       earlier,
     },
@@ -295,7 +295,7 @@ async function judgeRuns(
   );
   if (examined?.rejection !== undefined) return { ...passed, ...examined.rejection };
 
-  // The baseline that applies once this change has landed. It is returned only if it differs from
+  // The baseline that applies once this change is ready. It is returned only if it differs from
   // the current baseline.
   const nextBaseline = withEarlier(
     outcome.compared.flatMap(nextVerdict),
@@ -324,17 +324,21 @@ function withNote(
 const isShared = ({ source }: work.CheckSpec): boolean => source !== TASK_SOURCE;
 
 /**
- * Returns the checks of the candidate tasks, then those of landed tasks, with each command only
- * once. `landed` is the id of the landed task, or null for a candidate's check.
+ * Returns the checks of the candidate tasks, then those of ready tasks, with each command only
+ * once. `readyTask` is the id of the ready task, or null for a candidate's check.
  */
 function taskCheckSpecs(
   { taskChecks, guards = [] }: work.CheckPayload,
   checks: Checks,
-): { spec: work.CheckSpec; landed: string | null }[] {
-  const landedBy = new Map<string, string | null>(taskChecks.map((command) => [command, null]));
-  for (const { command, task } of guards) if (!landedBy.has(command)) landedBy.set(command, task);
-  return [...landedBy].map(([command, landed]) => {
-    const name = `${landed === null ? 'task check' : `check of task ${landed}`}: ${command}`;
+): { spec: work.CheckSpec; readyTask: string | null }[] {
+  const readyTaskByCommand = new Map<string, string | null>(
+    taskChecks.map((command) => [command, null]),
+  );
+  for (const { command, task } of guards) {
+    if (!readyTaskByCommand.has(command)) readyTaskByCommand.set(command, task);
+  }
+  return [...readyTaskByCommand].map(([command, readyTask]) => {
+    const name = `${readyTask === null ? 'task check' : `check of task ${readyTask}`}: ${command}`;
     const spec: work.CheckSpec = {
       name: truncate(name, 200),
       command,
@@ -344,17 +348,17 @@ function taskCheckSpecs(
       source: TASK_SOURCE,
       ...(!inspectsFiles(command) && checks.jobField),
     };
-    return { spec, landed };
+    return { spec, readyTask };
   });
 }
 
 function taskCheckViolation(
   { check, status, cause }: Verdict,
-  landed: string | null,
+  readyTask: string | null,
 ): work.Violation[] {
   if (status === 'green') return [];
   const undoWarning =
-    landed === null ? '' : `; this change would undo task ${landed}, which is finished`;
+    readyTask === null ? '' : `; this change would undo task ${readyTask}, which is finished`;
   return [{ rule: 'task-check-failed', detail: `${check}: ${cause || status}${undoWarning}` }];
 }
 

@@ -4,7 +4,7 @@
  * the workspace. The *reviewer* is an optional agent that compares the diff with its task. *Derived
  * files*, such as lock files, are rewritten by the run's `regenerate` command.
  *
- * `fence` is the attempt's fencing token, `session` is the id of the agent program's own
+ * `fence` is the attempt's number, `session` is the id of the agent program's own
  * conversation, and `setup` is the shell command that installs dependencies. Costs are in
  * micro-units (millionths of the currency unit).
  */
@@ -306,7 +306,7 @@ export interface TakePayload {
    */
   readonly checks?: readonly CheckSpec[];
   /**
-   * The commands of the checks of tasks that have already landed. Later changes must pass these
+   * The commands of the checks of tasks that are already ready. Later changes must pass these
    * checks too.
    */
   readonly guards?: readonly string[];
@@ -341,7 +341,7 @@ export interface TakePayload {
   readonly reviewed?: string;
 }
 export interface TakeResult {
-  /** A commit on `base` that holds the change, kept by refs/skein/<run>/<task>/<fence>. */
+  /** A commit on `base` that holds the change, kept by refs/skein/<run>/<task>/<attempt>. */
   readonly commit: string;
   readonly tree: string;
   /** The first 200 changed files. */

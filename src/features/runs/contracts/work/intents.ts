@@ -1,6 +1,6 @@
 /**
  * The messages that start and control a run, in which coding agents work on a list of tasks. The
- * run's *tip* is the head of its branch, `fence` identifies an attempt, and `by` names the person
+ * run's *tip* is the head of its branch, `fence` is an attempt's number, and `by` names the person
  * who acts.
  */
 import type { Static } from 'typebox';
@@ -35,8 +35,8 @@ const Reply = Type.Object(
      */
     edit: Type.Optional(Type.Object({ change: Sha, base: Sha, step: Count }, closed)),
     /**
-     * Set if the reply carries no message, and instead asks to merge `commit` once the task has
-     * landed. `replaces` is the commit of an earlier merge that was abandoned, and that `commit`
+     * Set if the reply carries no message, and instead asks to merge `commit` once the task is
+     * ready. `replaces` is the commit of an earlier merge that was abandoned, and that `commit`
      * includes. `MergeRequest` describes the other fields.
      */
     merge: Type.Optional(
@@ -74,7 +74,7 @@ const Review = Type.Object(
     by: Name,
     /**
      * True if the run had ended, and the sender started its host again for this decision. The
-     * sender keeps it running until the change has landed.
+     * sender keeps it running until the change is ready.
      */
     reopen: Type.Boolean(),
     /** Only with `reopen`: the policy set that is now active. */

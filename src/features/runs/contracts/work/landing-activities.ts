@@ -2,9 +2,9 @@
  * Payloads and results of the activities of a run's landing queue. `baseline` runs the checks
  * before any change, `compose` applies a change on top of those queued before it, `check` tests the
  * result, and `land` moves the run's branch to it. A *batch* is several queued changes that are
- * checked and landed together.
+ * checked and made ready together.
  *
- * `fence` identifies an attempt, and `setup` is the shell command that installs dependencies.
+ * `fence` is an attempt's number, and `setup` is the shell command that installs dependencies.
  * `regenerate` is the user's command that rewrites *derived files*, such as lock files. A check is
  * *unusable* if it cannot judge a change (see `BaselineResult`).
  */
@@ -250,7 +250,7 @@ export interface CheckPayload {
   readonly unstable: readonly string[];
   readonly serial: boolean;
   readonly sandbox: RunSpec['sandbox'];
-  /** The checks of tasks that have already landed. Each must still pass. */
+  /** The checks of tasks that are already ready. Each must still pass. */
   readonly guards?: readonly { readonly task: string; readonly command: string }[];
   /**
    * Set if the batch is a single change, applied directly on the tree that `baseline` describes.
@@ -365,9 +365,9 @@ export interface CheckResult {
    */
   readonly suspects?: readonly string[];
   /**
-   * The baseline for later changes, once this tree has landed. `blob` has the verdicts of the run's
-   * checks, without the tasks' own checks, and `unusable` names the checks that are still unusable.
-   * Absent if no status, test or finding differs from the payload's `baseline`.
+   * The baseline for later changes, once the run's branch has this tree. `blob` has the verdicts of
+   * the run's checks, without the tasks' own checks, and `unusable` names the checks that are still
+   * unusable. Absent if no status, test or finding differs from the payload's `baseline`.
    */
   readonly next?: { readonly blob: BlobRef; readonly unusable: readonly string[] };
   /**
@@ -417,7 +417,7 @@ export interface LandPayload {
    * tree as `expected`.
    *
    * An entry with a `message` is reworded: a copy with that message lands instead. The copy keeps
-   * the tree and the dates, and its parent is the commit that landed before it.
+   * the tree and the dates, and its parent is the commit that became ready before it.
    */
   readonly chain: readonly {
     readonly task: string;
@@ -431,7 +431,7 @@ export interface LandPayload {
 export type LandResult =
   /**
    * `already` is true if an earlier try of this activity had moved the branch. `commits` has the id
-   * under which each entry of `chain` landed, and is absent if the ids are unchanged.
+   * under which each entry of `chain` is on the branch, and is absent if the ids are unchanged.
    */
   | {
       readonly ok: true;
@@ -454,6 +454,6 @@ export type LandResult =
       readonly changes?: LandedChanges;
       /** The tree of `found`. */
       readonly tree?: string;
-      /** Tasks that had landed earlier, but whose commits the branch no longer contains. */
+      /** Tasks that were ready earlier, but whose commits the branch no longer contains. */
       readonly removed?: readonly string[];
     };

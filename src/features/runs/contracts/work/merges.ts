@@ -53,8 +53,8 @@ export interface Answers {
 export type Unresolved = Pick<MarkedConflicts, 'files' | 'filesTotal'>;
 
 /**
- * Whether a change that fails on a newer tip passes on its own base, and which tasks have landed in
- * between.
+ * Whether a change that fails on a newer tip passes on its own base, and which tasks became ready
+ * in between.
  */
 export type AloneResult =
   | { readonly passes: false }
@@ -85,7 +85,7 @@ export interface CheckedSides {
 
 /**
  * A task's change that conflicts with the tip. It is kept until a later change of the task is held
- * or has landed.
+ * or is ready.
  */
 export interface TaskConflict {
   /** Its position among the conflicted tasks. */

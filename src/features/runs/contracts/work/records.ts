@@ -2,7 +2,7 @@
  * The stored records of a run (one execution of a task list by coding agents), which status
  * displays and reports read. Costs are in micro-units (millionths of the currency unit).
  * - The *tip* is the head of the run's branch.
- * - A `fence` is the fencing token that identifies an attempt.
+ * - The field `fence` is an attempt's number.
  * - The *reviewer* is an optional agent that compares each diff with its task.
  * - The user's `allow:` setting lists the kinds of change that land without review, and `hold:` the
  *   flags that require review.
@@ -254,11 +254,11 @@ export interface AttemptRecord {
    *   the required evidence. Its change is still used if no later attempt does better.
    * - `candidate`: passed the quick checks, and waits for its rivals' attempts.
    *   A conflict resolution that loses work is sent back before the checks, with `violations`.
-   * - `outscored`: a rival's change landed instead.
+   * - `outscored`: a rival's change became ready instead.
    * - `nothing`: the agent proposed no change.
    * - `asked`: the agent needs input.
-   * - `continued`: a reply arrived before the change landed, and the next attempt starts from that
-   *   change.
+   * - `continued`: a reply arrived before the change became ready, and the next attempt starts from
+   *   that change.
    */
   readonly outcome:
     | 'running'
@@ -285,7 +285,7 @@ export interface AttemptRecord {
     readonly with: readonly string[];
   };
   /**
-   * Set if the agent was given the change of the attempt with this fence, in order to resolve its
+   * Set if the agent was given the change of the attempt with this number, in order to resolve its
    * conflicts.
    */
   readonly resolves?: number;
@@ -359,7 +359,7 @@ export interface AttemptRecord {
   readonly isReviewPostponed?: true;
   /**
    * The check results, kept here only if they caused the change to be held or rejected. For a
-   * landed change, see `TaskRecord.verdicts`.
+   * ready change, see `TaskRecord.verdicts`.
    */
   readonly verdicts?: readonly VerdictSummary[];
   /**
@@ -424,8 +424,8 @@ export interface RivalRound {
    */
   readonly left: readonly string[];
   /**
-   * The value of the task's `fence` when the round began. Attempts with a higher fence belong to
-   * this round. A resumed task starts a new round.
+   * The number of the task's latest attempt when the round began. Attempts with a higher number
+   * belong to this round. A resumed task starts a new round.
    */
   readonly since: number;
 }
@@ -495,7 +495,7 @@ export interface LandingEntry {
    */
   readonly against?: string;
   /**
-   * True if the checks ran before the preceding entries had landed. New dependencies of those
+   * True if the checks ran before the preceding entries were ready. New dependencies of those
    * entries may not be installed from the network until they land. If that kept the checks from
    * running, they run again after the landing.
    */
@@ -560,7 +560,7 @@ export interface TaskRecord {
   readonly state: TaskState;
   readonly landing: LandingEntry | null;
   readonly detail: string;
-  /** Increases with every attempt. Results with an older fence are dropped. */
+  /** Increases with every attempt. Results with an older number are dropped. */
   readonly fence: number;
   /** Increases with every activity of this task. */
   readonly step: number;
@@ -608,10 +608,10 @@ export interface TaskRecord {
   readonly objectedAtReply?: number;
   /** Set once the task's candidates have been compared. */
   readonly comparison?: CandidateComparison;
-  /** The landed commit. It is on the run's branch, unless `merge.pick` is set. */
+  /** The ready commit. It is on the run's branch, unless `merge.pick` is set. */
   readonly commit: string | null;
   /**
-   * For a landed or held task, the commit that was checked, with its reproduction and derived
+   * For a ready or held task, the commit that was checked, with its reproduction and derived
    * files. Absent for a merge.
    */
   readonly content?: CommitContent;
@@ -619,29 +619,29 @@ export interface TaskRecord {
   readonly landedChange?: LandedChange;
   readonly verdicts: readonly VerdictSummary[];
   /**
-   * The commit on which `verdicts` were obtained. If several tasks were checked and landed
+   * The commit on which `verdicts` were obtained. If several tasks were checked and made ready
    * together, it is the last of their commits.
    */
   readonly checkedAs?: string | null;
   /** Why the last attempt's change is held. Empty or absent unless the task is `held`. */
   readonly needsReview?: readonly ReviewReason[];
-  /** For a landed task, the reasons for review that `allow:` or an approval covered. */
+  /** For a ready task, the reasons for review that `allow:` or an approval covered. */
   readonly accepted?: readonly ReviewReason[];
-  /** For a landed task, the tests or checks that failed before its change and pass with it. */
+  /** For a ready task, the tests or checks that failed before its change and pass with it. */
   readonly verifiedBy?: readonly string[];
   /**
-   * For a landed task that is not verified, the tests that pass with its change but were not shown
+   * For a ready task that is not verified, the tests that pass with its change but were not shown
    * to fail without it.
    */
   readonly newTests?: readonly string[];
   /** See `CheckResult`. */
   readonly failsWithout?: true;
-  /** The evidence for a landed or held change. Without it, the change is at most `verified`. */
+  /** The evidence for a ready or held change. Without it, the change is at most `verified`. */
   readonly evidence?: Evidence;
-  /** For a landed task, the derived files that were regenerated in its commit. */
+  /** For a ready task, the derived files that were regenerated in its commit. */
   readonly regenerated?: Pick<Regeneration, 'files' | 'filesTotal'>;
   /**
-   * For a landed or held task, the first 50 files in which its insertions and those of others were
+   * For a ready or held task, the first 50 files in which its insertions and those of others were
    * both kept, with no agent.
    */
   readonly combined?: readonly string[];
@@ -652,7 +652,7 @@ export interface TaskRecord {
    * repeat them.
    */
   readonly suspects?: readonly string[];
-  /** True if the task landed with permission to install its dependencies from the network. */
+  /** True if the task became ready with permission to install its dependencies from the network. */
   readonly installOnline?: boolean;
   /**
    * True if the task has used up its attempts, and gets a final one by the `senior` agent of the
@@ -674,12 +674,12 @@ export interface TaskRecord {
   /** A person's edits, which become the change of the next attempt. */
   readonly edit?: { readonly change: string; readonly base: string; readonly by: string } | null;
   /**
-   * For a follow-up task, created by a reply to a landed task: the first task of that conversation.
+   * For a follow-up task, created by a reply to a ready task: the first task of that conversation.
    */
   readonly follows?: string;
   /** Set for a follow-up task that merges another commit into the run's branch. */
   readonly merge?: TaskMerge;
-  /** Pending merges, each of which becomes a follow-up task once this task has landed. */
+  /** Pending merges, each of which becomes a follow-up task once this task is ready. */
   readonly merges?: readonly MergeRequest[];
   /** The person who cancelled it. It becomes `failed` as soon as its running step has ended. */
   readonly cancelledBy?: string;

@@ -27,7 +27,7 @@ export interface LandedChange {
   readonly signaturesOmitted: number;
 }
 
-/** One entry for each commit that landed, in order. */
+/** One entry for each commit that became ready, in order. */
 export type LandedChanges = readonly LandedChange[];
 
 export interface Decision {
@@ -83,8 +83,8 @@ export interface TaskResult extends LandedChange {
   /** Tests or checks that failed before the change and pass with it. */
   readonly verifiedBy: readonly string[];
   /**
-   * The record of the attempt that landed. Absent if no agent made the change, or the attempt has
-   * none.
+   * The record of the attempt that became ready. Absent if no agent made the change, or the attempt
+   * has none.
    */
   readonly decisionRecord?: DecisionRecord;
   /**

@@ -560,7 +560,7 @@ export const RunSpec = Type.Object(
       }),
     ),
     /**
-     * Holds all changes of a new agent for review, until this many of its changes have landed over
+     * Holds all changes of a new agent for review, until this many of its changes became ready over
      * all runs.
      */
     quarantine: Type.Optional(Count),
@@ -588,7 +588,7 @@ export const RunSpec = Type.Object(
      */
     directory: Type.Optional(Directory),
     /**
-     * Template for the subject and body of landed commits, with `{title}`, `{text}`, `{id}`,
+     * Template for the subject and body of ready commits, with `{title}`, `{text}`, `{id}`,
      * `{run}` and `{agent}`.
      */
     commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
@@ -602,7 +602,7 @@ export const RunSpec = Type.Object(
     /** Images that every attempt can read. */
     images: Type.Optional(AttachedImages),
     /**
-     * Landed commits get the author, committer and signature that git's configuration asks for when
+     * Ready commits get the author, committer and signature that git's configuration asks for when
      * they land.
      */
     commitAsUser: Type.Optional(Type.Literal(true)),

@@ -115,7 +115,7 @@ export class Baselines {
     this.#state.effects.audit({ kind: 'decision', body: { ...body, ...addedFields } });
   }
 
-  /** Schedules the checks for the tip. No change is checked or landed until they have run. */
+  /** Schedules the checks for the tip. No change is checked or made ready until they have run. */
   remeasure(tipTree: string | undefined): void {
     const run = this.#state.active;
     const due = { state: 'due', fence: run.remeasure?.fence ?? 0 } as const;

@@ -124,7 +124,7 @@ export class Conflicts {
   }
 
   /**
-   * Returns the follow-up that puts a landed commit elsewhere, with that commit as its conflict.
+   * Returns the follow-up that puts a ready commit elsewhere, with that commit as its conflict.
    * Its last attempt is git's try.
    */
   withPickedChange(task: PreparingTask, change: string, base: string): PreparingTask {
@@ -149,7 +149,8 @@ export class Conflicts {
    */
   restart(task: TakingTask, conflict: work.TaskConflict): void {
     const { files = [], filesTotal = 0 } = conflict.marked ?? {};
-    const found = task.attempts.find(({ fence }) => fence === conflict.fence)?.conflict ?? {
+    const found = task.attempts.find(({ fence: attemptNumber }) => attemptNumber === conflict.fence)
+      ?.conflict ?? {
       files,
       filesTotal,
       with: [],

@@ -306,7 +306,7 @@ export class Landing {
   /**
    * Handles the outcome of moving the branch to this task's commit. If the branch was moved outside
    * Skein, the queue is composed again on its new tip. The run stops if the branch was deleted, has
-   * lost landed commits or keeps moving.
+   * lost ready commits or keeps moving.
    */
   onLand(task: QueuedTask, outcome: ActivityOutcome<work.LandResult>): void {
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
@@ -316,19 +316,19 @@ export class Landing {
     // part of the batch on the branch.
     const batch = this.#batchEndingAt(task);
     const { value } = outcome;
-    const landed = value.ok ? batch : batch.slice(0, value.landed);
-    if (value.ok || landed.length > 0) {
+    const ready = value.ok ? batch : batch.slice(0, value.landed);
+    if (value.ok || ready.length > 0) {
       this.#recordBatchReady(
-        withChanges(landed, value.changes),
-        value.commits ?? landed.map(({ landing }) => landing.commit),
+        withChanges(ready, value.changes),
+        value.commits ?? ready.map(({ landing }) => landing.commit),
       );
-      // Only a prefix of the batch had landed; the rest stays queued on top of it.
-      if (landed.length < batch.length) this.#requeueBatch(task, 0);
+      // Only a prefix of the batch is ready; the rest stays queued on top of it.
+      if (ready.length < batch.length) this.#requeueBatch(task, 0);
       return;
     }
 
     // The branch was changed outside Skein. Here `found` is the commit that it now points to, or
-    // null if it was deleted. `removed` lists the landed tasks that it no longer contains.
+    // null if it was deleted. `removed` lists the ready tasks that it no longer contains.
     const { found, removed = [] } = value;
     const moved = run.moved + 1;
     const name = run.spec.branch.replace('refs/heads/', '');
@@ -630,7 +630,7 @@ export class Landing {
   }
 
   /**
-   * Records a landed batch, and updates the baseline to the results of the new tip. `commits` are
+   * Records a ready batch, and updates the baseline to the results of the new tip. `commits` are
    * the commits now on the branch. They are copies of the checked commits with final messages, so
    * their ids differ. The `onto` of the next queued change is therefore updated to the new tip.
    */

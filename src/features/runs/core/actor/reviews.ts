@@ -253,7 +253,7 @@ export class Reviews {
     const run = this.#state.active;
     if (!isActive(run)) {
       if (!reopen) return;
-      const sittings = run.sittings + 1;
+      const sessions = run.sittings + 1;
       const deadline = this.#state.now + run.spec.limits.wallTime;
       this.#state.putRun({
         ...run,
@@ -263,7 +263,7 @@ export class Reviews {
         held: [],
         endedAt: null,
         deadline,
-        sittings,
+        sittings: sessions,
       });
       this.#state.auditSession(policy);
     }

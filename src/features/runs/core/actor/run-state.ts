@@ -296,10 +296,10 @@ export class RunState {
    * (`standings`). `sittings` counts the sessions of the run.
    */
   auditSession(policy: work.PolicyInForce | undefined, by?: string): void {
-    const { spec, sittings } = this.active;
+    const { spec, sittings: sessions } = this.active;
     const body = {
       run: spec.run,
-      resumed: sittings,
+      resumed: sessions,
       limits: spec.limits,
       policy: policy ?? null,
       rules: work.RULES_VERSION,

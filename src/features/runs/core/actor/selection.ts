@@ -203,7 +203,10 @@ export function bestContender(task: BaseTask): Contender | undefined {
 
 /** Returns the task with this contender as the last attempt, and with that agent's session. */
 export function withChosen(task: BaseTask, best: Contender): UnqueuedTask {
-  const attempts = [...task.attempts.filter(({ fence }) => fence !== best.fence), best];
+  const attempts = [
+    ...task.attempts.filter(({ fence: attemptNumber }) => attemptNumber !== best.fence),
+    best,
+  ];
   return {
     ...task,
     attempts,

@@ -109,7 +109,7 @@ export class RunSessions {
 
     const { only: _earlier, ...run } = this.#state.run;
     const deadline = isNextShare === true ? run.deadline : this.#state.now + limits.wallTime;
-    const sittings = run.sittings + 1;
+    const sessions = run.sittings + 1;
     const hadEnded = !isActive(run);
 
     this.#state.putRun({
@@ -134,7 +134,7 @@ export class RunSessions {
       alerts: [], // each session starts without alerts
       endedAt: null,
       deadline,
-      sittings,
+      sittings: sessions,
       ...(only !== undefined && { only: [this.#state.tasks.get(only)?.follows ?? only] }),
     });
 
@@ -155,11 +155,11 @@ export class RunSessions {
     // The baseline never completed, so start it again with the first fencing token of this
     // session's range.
     if (awaitsBaseline(run) && hadEnded) {
-      this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
+      this.#baselines.start((sessions - 1) * BASELINE_FENCES_PER_SESSION + 1);
     }
     // Run the checks on the head of the run's branch again in two cases:
     // - A check gave no usable result, and the user may have repaired it.
-    // - `tipTree` is given. The run's record lacked it, so its baseline has not followed the landed
+    // - `tipTree` is given. The run's record lacked it, so its baseline has not followed the ready
     //   changes either.
     if (
       run.baseline !== null &&

@@ -20,7 +20,7 @@ const UNDECIDED: ReadonlySet<work.AttemptRecord['outcome']> = new Set([
   'candidate',
   'held',
 ]);
-const CONTINUING: ReadonlySet<work.TaskState> = new Set(['waiting', 'blocked', 'ready', 'queued']);
+const CONTINUING: ReadonlySet<work.TaskState> = new Set(['waiting', 'blocked', RUNNABLE, 'queued']);
 
 export class TaskControl {
   readonly #state: RunState;

@@ -352,7 +352,8 @@ function isAsAcceptable(
   resolution: work.AttemptRecord,
 ): boolean {
   const hasPersonActed =
-    resolution.approval !== undefined || messages.some(({ fence }) => fence === resolution.fence);
+    resolution.approval !== undefined ||
+    messages.some(({ fence: attemptNumber }) => attemptNumber === resolution.fence);
   const hasSameLabel = first.assessment?.label === resolution.assessment?.label;
   return (
     first.fence === resolution.resolves &&

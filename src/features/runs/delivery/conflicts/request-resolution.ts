@@ -1,6 +1,6 @@
 /**
  * Has an agent resolve a conflict for `skein land`, `skein pr` or `skein approve`. It asks the run,
- * and waits until the resolution has landed or needs a person.
+ * and waits until the resolution is ready or needs a person.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../contracts/index.ts';
@@ -53,7 +53,7 @@ export function createConflictResolver(
     const current = named?.cancelledBy === undefined ? named : undefined;
     const task = current?.spec.id;
     // Refuse to merge while an earlier merge waits for a person, or while the preferred task's own
-    // work has not landed.
+    // work is not ready.
     const blockingTask =
       before.view.tasks.find(
         (one) => one.merge !== undefined && (one === current || !isPick(one)) && needsPerson(one),

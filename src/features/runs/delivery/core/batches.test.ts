@@ -59,7 +59,7 @@ describe('a second concurrent check in the landing queue', () => {
 it('bisecting the landing queue finds the first bad change, checks nothing twice, and lands all the good ones', () => {
   const run = (bad: readonly boolean[], risk: number): number => {
     let chain = bad.map((is, i) => ({ id: i, is, red: false }));
-    const landed: number[] = [];
+    const ready: number[] = [];
     let checks = 0;
     while (chain.length > 0) {
       const at = nextCheck(
@@ -75,10 +75,10 @@ it('bisecting the landing queue finds the first bad change, checks nothing twice
       if (chain.slice(0, at + 1).some(({ is }) => is)) {
         chain = chain.map((one, i) => (i === at ? { ...one, red: true } : one));
       } else {
-        landed.push(...chain.splice(0, at + 1).map(({ id }) => id));
+        ready.push(...chain.splice(0, at + 1).map(({ id }) => id));
       }
     }
-    expect(landed).toEqual(bad.flatMap((is, i) => (is ? [] : [i])));
+    expect(ready).toEqual(bad.flatMap((is, i) => (is ? [] : [i])));
     return checks;
   };
   fc.assert(

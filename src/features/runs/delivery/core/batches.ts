@@ -62,7 +62,7 @@ export interface BatchEntry {
 
 /**
  * Returns a function that estimates the probability that an agent's change is rejected. The
- * estimate is the mean of a Beta posterior over the changes of this run that have landed or were
+ * estimate is the mean of a Beta posterior over the changes of this run that are ready or were
  * rejected by a check.
  */
 export function rejectionRiskEstimator(
@@ -71,12 +71,13 @@ export function rejectionRiskEstimator(
   const byAgent = new Map<string, { decided: number; refused: number }>();
   const run = { decided: 0, refused: 0 };
   for (const { attempts, landing } of tasks) {
-    for (const { agent, fence, outcome, vet } of attempts) {
+    for (const { agent, fence: attemptNumber, outcome, vet } of attempts) {
       // Count only changes that passed the quick checks (`vet`) and were rejected later. A change
       // that screening or a goal's judge rejected never entered the queue.
       const refused = outcome === 'refused' && vet !== null && vet.violations.length === 0;
-      const landed = outcome === READY || (landing?.stage === 'landing' && landing.fence === fence);
-      if (!landed && !refused) continue;
+      const isReady =
+        outcome === READY || (landing?.stage === 'landing' && landing.fence === attemptNumber);
+      if (!isReady && !refused) continue;
       const own = byAgent.get(agent) ?? { decided: 0, refused: 0 };
       byAgent.set(agent, own);
       for (const tally of [run, own]) {

@@ -125,7 +125,7 @@ export function isBlockedByCheck(run: work.RunRecord, task: QueuedTask): boolean
  * Whether a check result is out of date, which happens in two ways:
  * - The baseline that it was compared with (`against`) is no longer the tip's.
  * - It ran before the changes ahead of it could download their dependencies (`early`), which left
- *   the change `untested`, and those changes have now landed.
+ *   the change `untested`, and those changes are now ready.
  */
 export function isStale(
   run: work.RunRecord,

@@ -41,7 +41,7 @@ export function mustWaitToRegenerate(
 
 /**
  * Returns the fields that make the `work.compose` activity run the command and screen its output.
- * They include the check commands of landed and queued tasks ("guards").
+ * They include the check commands of ready and queued tasks ("guards").
  */
 export function regeneratePayload(
   run: work.RunRecord,

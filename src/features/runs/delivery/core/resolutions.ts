@@ -115,7 +115,7 @@ export function findQuestions({
 export function collectAnswers(task: work.TaskRecord): work.Answers | undefined {
   const [first, second] = findQuestions(task);
   if (first?.asked === undefined) return undefined;
-  const later = task.attempts.filter(({ fence }) => fence > first.fence);
+  const later = task.attempts.filter(({ fence: attemptNumber }) => attemptNumber > first.fence);
   return {
     asked: second?.asked ?? first.asked,
     messages: later.flatMap(({ explanation, said }) => explanation ?? said ?? []),

@@ -1,5 +1,5 @@
 /**
- * Passes the decision records of landed tasks from one run to later ones. They are read from the
+ * Passes the decision records of ready tasks from one run to later ones. They are read from the
  * stores of the repository's runs, and from the extracts of dropped runs. A record is passed on
  * only while its change is in the base of the new run.
  */
@@ -23,12 +23,12 @@ const INHERITED_CHARS_MAX = 24 * 1024;
 /** Git's dates are in whole seconds. */
 const ROUNDING_MS = 1000;
 
-/** A landed task whose agent stated decisions. */
+/** A ready task whose agent stated decisions. */
 export interface ReadyDecisions {
   readonly run: string;
   /** The newest commit of that run. */
   readonly tip: string;
-  /** The number, agent and start time of the attempt that landed. */
+  /** The number, agent and start time of the attempt that became ready. */
   readonly attempt: number;
   readonly agent: string;
   readonly since: number;
@@ -44,9 +44,19 @@ export function readyDecisions({ run, tasks }: RunView): ReadyDecisions[] {
   return tasks.flatMap((task) => {
     const result = task.merge === undefined ? readyTaskResult(task) : null;
     if (result?.decisionRecord?.status !== 'stated') return [];
-    const { fence, agent, startedAt } = task.attempts.find(({ outcome }) => outcome === READY)!;
+    const {
+      fence: attemptNumber,
+      agent,
+      startedAt,
+    } = task.attempts.find(({ outcome }) => outcome === READY)!;
     const identity = identities.get(task.follows ?? task.spec.id);
-    const origin = { run: run.spec.run, tip: run.tip, attempt: fence, agent, since: startedAt };
+    const origin = {
+      run: run.spec.run,
+      tip: run.tip,
+      attempt: attemptNumber,
+      agent,
+      since: startedAt,
+    };
     return [
       { ...origin, ...(identity !== undefined && { identity }), result: withoutFiles(result) },
     ];
@@ -54,20 +64,22 @@ export function readyDecisions({ run, tasks }: RunView): ReadyDecisions[] {
 }
 
 /**
- * Saves a run's landed decisions. Call it before the run's records are removed. Rejects if the file
+ * Saves a run's ready decisions. Call it before the run's records are removed. Rejects if the file
  * cannot be written.
  */
 export async function keepDecisions(places: Places, view: RunView): Promise<void> {
   const caller = readCaller(places, view.run.spec.run);
   // A coding agent's `forget` leaves nothing of its task.
   if (caller !== null && caller.keepsDecisions !== true) return;
-  const landed = withCallers(places, readyDecisions(view));
-  const last = landed.reduce((latest, { since }) => Math.max(latest, since), 0);
-  if (landed.length > 0) await writeExtract(directory(places), view.run.spec.run, last, { landed });
+  const ready = withCallers(places, readyDecisions(view));
+  const last = ready.reduce((latest, { since }) => Math.max(latest, since), 0);
+  if (ready.length > 0) {
+    await writeExtract(directory(places), view.run.spec.run, last, { landed: ready });
+  }
 }
 
 /**
- * Returns the landed decisions of all runs of the repository, oldest first. A run that cannot be
+ * Returns the ready decisions of all runs of the repository, oldest first. A run that cannot be
  * read has none.
  */
 export async function readReadyDecisions(places: Places): Promise<ReadyDecisions[]> {
@@ -76,7 +88,7 @@ export async function readReadyDecisions(places: Places): Promise<ReadyDecisions
     (await extractFromStores(places, readyDecisions)).items.flat(),
   );
   const kept = (await readExtracts(directory(places), isExtract)).items.flatMap(
-    ({ landed }) => landed,
+    ({ landed: ready }) => ready,
   );
   const distinct = new Map([...kept, ...stored].map((one) => [one.result.commit, one]));
   return [...distinct.values()].toSorted((a, b) => a.since - b.since);
@@ -171,9 +183,9 @@ function directory({ home }: Places): string {
 }
 
 function isExtract(value: unknown): value is { readonly landed: readonly ReadyDecisions[] } {
-  const landed = isPlainObject(value) ? value['landed'] : null;
+  const ready = isPlainObject(value) ? value['landed'] : null;
   return (
-    Array.isArray(landed) &&
-    landed.every((one: unknown) => isPlainObject(one) && isPlainObject(one['result']))
+    Array.isArray(ready) &&
+    ready.every((one: unknown) => isPlainObject(one) && isPlainObject(one['result']))
   );
 }

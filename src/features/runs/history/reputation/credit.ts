@@ -1,11 +1,11 @@
 /**
- * Divides the credit for a run's landed work among its agents, by Shapley value: each agent's
+ * Divides the credit for a run's ready work among its agents, by Shapley value: each agent's
  * average contribution over all coalitions (subsets) of the agents. The algorithms are in
  * `core/structures`.
  *
  * An "item" is something that a change closes (fixes): a diagnostic, a finding or a test. An
  * attempt lists its items in `vet.closed`, and `vet.more` counts those that did not fit in the
- * list. If several agents made a valid change for a landed task, those that closed an item share it
+ * list. If several agents made a valid change for a ready task, those that closed an item share it
  * evenly.
  */
 import type { RunView } from '../../types.ts';
@@ -15,7 +15,7 @@ import { seededRandom } from '../../../../core/kernel/index.ts';
 import { coverageShares, shapleyValues, type Worth } from '../../../../core/structures/credit.ts';
 
 export interface Credit {
-  /** The number of distinct items that the landed changes closed. The shares sum to it. */
+  /** The number of distinct items that the ready changes closed. The shares sum to it. */
   readonly items: number;
   /**
    * The number of closed items that were only counted and not listed, and are therefore in no
@@ -28,7 +28,7 @@ export interface Credit {
 
 /**
  * The outcomes of valid changes, which were checked and not rejected. A change is valid even if a
- * rival's change landed instead.
+ * rival's change became ready instead.
  */
 const VALID_OUTCOMES: ReadonlySet<work.AttemptRecord['outcome']> = new Set([
   READY,
@@ -42,7 +42,7 @@ const VALID_OUTCOMES: ReadonlySet<work.AttemptRecord['outcome']> = new Set([
 const DEPENDENT_PART = 0.25;
 
 /**
- * Returns the Shapley shares of a landed task, among its own agents and those of its landed
+ * Returns the Shapley shares of a ready task, among its own agents and those of its ready
  * `prerequisites`. They sum to 1.
  */
 export function taskShares(
@@ -78,7 +78,7 @@ export function taskShares(
   return agents.map((agent, i) => ({ agent, share: values[i]! })).filter(({ share }) => share > 0);
 }
 
-/** Returns each agent's share of all items that the run's landed changes closed. */
+/** Returns each agent's share of all items that the run's ready changes closed. */
 export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
   const agents = new Map<string, number>();
   const items = new Map<string, number>();
@@ -92,9 +92,9 @@ export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
     return number;
   };
   for (const task of tasks) {
-    const landed = task.attempts.findLast((attempt) => attempt.outcome === READY);
-    const closed = new Set(landed?.vet?.closed ?? []);
-    unlisted += landed?.vet?.more ?? 0;
+    const readyAttempt = task.attempts.findLast((attempt) => attempt.outcome === READY);
+    const closed = new Set(readyAttempt?.vet?.closed ?? []);
+    unlisted += readyAttempt?.vet?.more ?? 0;
     for (const attempt of task.attempts) {
       const agent = indexFor(agents, attempt.agent);
       if (!VALID_OUTCOMES.has(attempt.outcome) || attempt.vet === null) continue;
@@ -116,16 +116,16 @@ export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
 }
 
 /**
- * Returns, for each item of a landed task, the agents that closed it. If the task lists no items,
+ * Returns, for each item of a ready task, the agents that closed it. If the task lists no items,
  * it counts as a single item that the landing agent closed.
  */
 function agentsByItem({ attempts }: work.TaskRecord): string[][] {
-  const landed = attempts.findLast(({ outcome }) => outcome === READY)!;
-  const closers = new Map(landed.vet?.closed.map((item): [string, string[]] => [item, []]));
+  const readyAttempt = attempts.findLast(({ outcome }) => outcome === READY)!;
+  const closers = new Map(readyAttempt.vet?.closed.map((item): [string, string[]] => [item, []]));
   for (const { agent, outcome, vet } of attempts) {
     if (VALID_OUTCOMES.has(outcome)) {
       for (const item of vet?.closed ?? []) closers.get(item)?.push(agent);
     }
   }
-  return closers.size === 0 ? [[landed.agent]] : [...closers.values()];
+  return closers.size === 0 ? [[readyAttempt.agent]] : [...closers.values()];
 }

@@ -4,7 +4,7 @@
  */
 import { RETENTION_MS } from './archive.ts';
 import type { AttemptHistory, RecordedAgent, RunHistory } from './history.ts';
-import type { LandedChange } from './reverts.ts';
+import type { ReadyChange } from './reverts.ts';
 
 /**
  * An attempt in which `agent`, `after` and the landing's shares name agents by `agentIdentity`.
@@ -37,7 +37,7 @@ export function agentIdentity({
 export function mergeHistories(
   runs: readonly RunHistory[],
   { present, resets, now }: MergeOptions,
-): { readonly attempts: readonly MergedAttempt[]; readonly changes: readonly LandedChange[] } {
+): { readonly attempts: readonly MergedAttempt[]; readonly changes: readonly ReadyChange[] } {
   // An agent's `definition` is a hash of its command or model. The attempts of an agent without one
   // are assigned to the first definition known for the name.
   const firstDefined = new Map<string, RecordedAgent>();
@@ -47,7 +47,7 @@ export function mergeHistories(
     }
   }
   const attempts = new Map<string, MergedAttempt>();
-  const changes: LandedChange[] = [];
+  const changes: ReadyChange[] = [];
   for (const { run, agents, attempts: recorded } of runs) {
     const defined = new Map(
       agents.flatMap((agent) =>
@@ -75,7 +75,7 @@ export function mergeHistories(
           ...(landing === undefined ? {} : { landing: { ...landing, shares: shares! } }),
         });
       }
-      // A fork may have landed the same attempt as another commit.
+      // A fork may have committed the same attempt as another commit.
       if (landing !== undefined && attempts.get(id)!.landing !== undefined) {
         changes.push({ ...landing, id, at });
       }

@@ -4,18 +4,18 @@
  */
 import { git, type GitIo, type GitResult } from '../../workspace/io/repository/git.ts';
 import type { AttemptHistory } from './history.ts';
-import { ChangeHistory, type LandedChange } from './reverts.ts';
+import { ChangeHistory, type ReadyChange } from './reverts.ts';
 
 /**
  * Returns the attempts with their confirmed repairs. A landing's `suspected` field lists files that
- * the task rewrote. If the last commit to each file is one of the landed `changes`, the ids of
+ * the task rewrote. If the last commit to each file is one of the ready `changes`, the ids of
  * those changes are added as `repaired`. Throws `ActivityError` if git cannot run.
  */
 export async function withRepairs<A extends AttemptHistory>(
   io: GitIo,
   top: string,
   attempts: readonly A[],
-  changes: readonly LandedChange[],
+  changes: readonly ReadyChange[],
 ): Promise<readonly A[]> {
   const runGit = (args: readonly string[]): Promise<GitResult> =>
     git(io, args, { cwd: top, asUser: true });

@@ -192,7 +192,7 @@ export async function resetAgent(
 }
 
 /**
- * Reads the histories of stored and deleted runs, and asks git which landed changes were later
+ * Reads the histories of stored and deleted runs, and asks git which ready changes were later
  * reverted or repaired. `present` lists the agents as they are defined now.
  */
 async function readEvidence(

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { temporaryDirectory } from '../../../../../test/support/temporary.ts';
 import { direct } from '../../../../runtime/embedded/exec.ts';
-import { findReverts, type LandedChange } from './reverts.ts';
+import { findReverts, type ReadyChange } from './reverts.ts';
 
 let top = '';
-let changes: LandedChange[] = [];
+let changes: ReadyChange[] = [];
 const identity = {
   GIT_AUTHOR_NAME: 't',
   GIT_AUTHOR_EMAIL: 't@t',
@@ -36,10 +36,10 @@ beforeEach(() => {
   sh('git init -qb main && git commit -qm Start --allow-empty && git checkout -qb skein/1');
   changes = ['a', 'b'].map((id) => {
     const since = Date.now();
-    const landed = commit(id, `Add ${id}\n\nSkein-Run: 1\nSkein-Task: ${id} 1`);
+    const readyCommit = commit(id, `Add ${id}\n\nSkein-Run: 1\nSkein-Task: ${id} 1`);
     return {
       id,
-      commit: landed,
+      commit: readyCommit,
       key: `1 ${id} 1`,
       subject: `Add ${id}`,
       since,

@@ -1,5 +1,5 @@
 /**
- * Finds the landed changes that were later reverted, from the commit messages that `git revert`
+ * Finds the ready changes that were later reverted, from the commit messages that `git revert`
  * writes. A change is recognised by its commit id or by its `Skein-*` trailers, which survive a
  * rebase, a cherry-pick and a squash.
  */
@@ -17,7 +17,7 @@ import {
 } from '../../workspace/io/repository/landing.ts';
 import type { Landing } from './history.ts';
 
-export interface LandedChange extends Landing {
+export interface ReadyChange extends Landing {
   /** The id of its attempt. */
   readonly id: string;
   readonly at: number;
@@ -48,7 +48,7 @@ const CLOCK_SKEW_MS = 86_400_000;
 export async function findReverts(
   io: GitIo,
   top: string,
-  changes: readonly LandedChange[],
+  changes: readonly ReadyChange[],
   branches: readonly string[],
 ): Promise<ReadonlyMap<string, Revert>> {
   const reverts = new Map<string, Revert>();
@@ -94,16 +94,16 @@ export async function findReverts(
 }
 
 /**
- * Tracks which landed changes each commit applies or reverts. Reverting a revert applies the change
+ * Tracks which ready changes each commit applies or reverts. Reverting a revert applies the change
  * again.
  */
 export class ChangeHistory {
-  readonly #byKey: ReadonlyMap<string, readonly LandedChange[]>;
+  readonly #byKey: ReadonlyMap<string, readonly ReadyChange[]>;
   readonly #byCommit = new Map<string, Effects>();
   readonly #bySubject = new Map<string, Effects>();
   readonly #git: RunGit;
 
-  constructor(changes: readonly LandedChange[], runGit: RunGit) {
+  constructor(changes: readonly ReadyChange[], runGit: RunGit) {
     this.#byKey = Map.groupBy(changes, ({ key }) => key);
     this.#git = runGit;
     for (const { id, commit } of changes) this.#byCommit.set(commit, new Map([[id, true]]));
@@ -132,12 +132,12 @@ export class ChangeHistory {
   }
 
   /**
-   * Finds the landed change that a commit carries. `key` is the run number and task id from the
+   * Finds the ready change that a commit carries. `key` is the run number and task id from the
    * commit's trailers. Run numbers can be reused, so the key is not enough. The commit must be
    * authored after the attempt began (`since`). It must also be authored before the attempt ended
    * (`at`), or else contain the change's subject.
    */
-  #findChange(key: string, { authored, message }: LoggedCommit): LandedChange | undefined {
+  #findChange(key: string, { authored, message }: LoggedCommit): ReadyChange | undefined {
     const at = Number(authored) * 1000;
     const earlier = (this.#byKey.get(key) ?? []).filter(({ since }) => since < at + ROUNDING_MS);
     const latest = earlier.toSorted((a, b) => a.since - b.since);

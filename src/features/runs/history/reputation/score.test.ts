@@ -107,7 +107,7 @@ describe('reputation', () => {
         { agent: 'dear', cost: 80 },
       ]),
     ]);
-    // 300 for three landed changes, so the usual cost is 100.
+    // 300 for three ready changes, so the usual cost is 100.
     expect(cheap!.parts).toEqual({
       accuracy: 2 / 5,
       contribution: 2 / 5,

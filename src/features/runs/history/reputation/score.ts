@@ -2,8 +2,8 @@
  * Computes agents' reputations as a pure function of their history and the current time. The score
  * is a weighted sum of four parts, of which the first three are known as SHARP credit:
  * - accuracy: how often an agent's first attempts succeed;
- * - contribution: its shares of the credit for landed tasks, by Shapley value;
- * - efficiency: its cost per landed task;
+ * - contribution: its shares of the credit for ready tasks, by Shapley value;
+ * - efficiency: its cost per ready task;
  * - trust: computed with EigenTrust from the ratings that agents implicitly give each other. It has
  *   a small weight, because agents can collude and checks cannot.
  */
@@ -51,7 +51,7 @@ interface Sums extends Tally {
    * Totals over the attempts whose cost is known. `spent` also includes the attempts of which only
    * the cost counts.
    */
-  readonly priced: { spent: number; cost: number; attempts: number; landed: number };
+  readonly priced: { spent: number; cost: number; attempts: number; ready: number };
   /**
    * This agent's implicit rating of each other one: +1 for building on its change, and -1 for
    * repairing its change or finishing a task that it failed.
@@ -79,12 +79,13 @@ export function reputations(
   const sums = sumAttempts(attempts, reverts, now);
   const trust = computeTrust(sums);
   const all = [...sums.values()];
-  const landed = sum(all, ({ priced }) => priced.landed);
-  const meanCostPerLanded = landed === 0 ? 0 : sum(all, ({ priced }) => priced.spent) / landed;
+  const readyCount = sum(all, ({ priced }) => priced.ready);
+  const meanCostPerReady =
+    readyCount === 0 ? 0 : sum(all, ({ priced }) => priced.spent) / readyCount;
   return new Map(
     [...sums].map(([agent, agentSums]) => [
       agent,
-      computeReputation(agentSums, trust.get(agent)!, meanCostPerLanded),
+      computeReputation(agentSums, trust.get(agent)!, meanCostPerReady),
     ]),
   );
 }
@@ -122,7 +123,7 @@ export function toStanding(reputation: AgentReputation): work.AgentStanding {
  * counts as a failure.
  *
  * An attempt's `after` lists the agents that had already failed the task, and `landing.builtOn` the
- * landed attempts of the task's prerequisites.
+ * ready attempts of the task's prerequisites.
  */
 function sumAttempts(
   attempts: readonly AttemptHistory[],
@@ -149,7 +150,7 @@ function sumAttempts(
     agentSums.priced.spent += (cost ?? 0) * weight;
     if (attempt.isCostOnly === true) continue;
 
-    const isStillLanded = landing !== undefined && revert === undefined;
+    const isStillReady = landing !== undefined && revert === undefined;
     agentSums.counts.attempts += 1;
     if (isFirst) agentSums.tasks += weight;
     if (revert !== undefined) {
@@ -172,13 +173,13 @@ function sumAttempts(
     if (cost !== null) {
       agentSums.priced.cost += cost * weight;
       agentSums.priced.attempts += weight;
-      if (isStillLanded) agentSums.priced.landed += weight;
+      if (isStillReady) agentSums.priced.ready += weight;
     }
 
-    if (!isStillLanded) continue;
+    if (!isStillReady) continue;
     agentSums.counts.landed += 1;
-    // If a prerequisite was reverted or repaired, its author's share goes to the agent that landed
-    // this task in spite of the fault.
+    // If a prerequisite was reverted or repaired, its author's share goes to the agent that
+    // finished this task in spite of the fault.
     const atFault = new Set(landing.builtOn.filter(isFaulty).map((id) => authors.get(id)));
     for (const { agent: other, share } of landing.shares) {
       sumsFor(atFault.has(other) ? agent : other).shares += share * weight;
@@ -262,14 +263,14 @@ function computeTrust(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, numb
 function computeReputation(
   agentSums: Sums,
   trust: number,
-  meanCostPerLanded: number,
+  meanCostPerReady: number,
 ): AgentReputation {
   const { successes, failures, tasks, shares, priced, counts } = agentSums;
-  const ownCost = (priced.spent + meanCostPerLanded) / (priced.landed + 1);
+  const ownCost = (priced.spent + meanCostPerReady) / (priced.ready + 1);
   const parts = {
     accuracy: posteriorAccuracy(agentSums),
     contribution: Math.min(1, (shares + 1) / (tasks + 2)),
-    efficiency: meanCostPerLanded === 0 ? 0.5 : meanCostPerLanded / (meanCostPerLanded + ownCost),
+    efficiency: meanCostPerReady === 0 ? 0.5 : meanCostPerReady / (meanCostPerReady + ownCost),
     trust,
   };
   const score = sum(
@@ -289,7 +290,7 @@ function computeReputation(
     tasks,
     shares,
     meanCost: priced.attempts === 0 ? null : Math.round(priced.cost / priced.attempts),
-    costPerLanded: priced.landed === 0 ? null : Math.round(priced.spent / priced.landed),
+    costPerLanded: priced.ready === 0 ? null : Math.round(priced.spent / priced.ready),
     ...counts,
   };
 }
@@ -306,7 +307,7 @@ function emptySums(): Sums {
     capabilities: new Map(),
     tasks: 0,
     shares: 0,
-    priced: { spent: 0, cost: 0, attempts: 0, landed: 0 },
+    priced: { spent: 0, cost: 0, attempts: 0, ready: 0 },
     ratings: new Map(),
     counts: { attempts: 0, landed: 0, reverted: 0, repaired: 0, builtOn: 0, takenOver: 0 },
   };

@@ -37,8 +37,8 @@ export interface Lesson {
   readonly run: string;
   readonly at: number;
   /**
-   * The fix, or null if the task has not landed. While the run exists, it names the rejected change
-   * (`from`) and the landed one (`to`). When the run is deleted, its commits may go too, so the
+   * The fix, or null if the task is not ready. While the run exists, it names the rejected change
+   * (`from`) and the ready one (`to`). When the run is deleted, its commits may go too, so the
    * diff between them is stored instead.
    */
   readonly fix: { readonly from: Change; readonly to: Change } | { readonly diff: string } | null;
@@ -140,7 +140,7 @@ function attemptChange(attempt: work.AttemptRecord | undefined): Change | null {
 
 /**
  * Returns the diff between two attempts, or '' if a commit is gone. It covers only the files that
- * either one changed, because other tasks may have landed in between.
+ * either one changed, because other tasks may have become ready in between.
  */
 async function diffBetween(
   { io, repository }: LessonSite,

@@ -26,7 +26,8 @@ export interface Skill {
   /** The normalised failure message, or null once the runs that had it have expired. */
   readonly failure: string | null;
   /**
-   * The number of tasks in which the failure occurred. `fixed` is how many of them landed later.
+   * The number of tasks in which the failure occurred. `fixed` is how many of them became ready
+   * later.
    */
   readonly tasks: number;
   readonly fixed: number;

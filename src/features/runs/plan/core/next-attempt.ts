@@ -22,7 +22,7 @@ export interface Shortfall {
   readonly costMin: number;
 }
 
-const STARTABLE: ReadonlySet<work.TaskState> = new Set(['waiting', 'ready', 'open', 'blocked']);
+const STARTABLE: ReadonlySet<work.TaskState> = new Set(['waiting', RUNNABLE, 'open', 'blocked']);
 
 /**
  * Returns null if a new session could do something: pay for an attempt, or finish work that costs

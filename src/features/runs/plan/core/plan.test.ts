@@ -124,7 +124,7 @@ describe('a plan', () => {
       [task('a', { checks: ['make proof'] }), task('b', { needs: ['a'] })],
       input(2, ['lint']),
     );
-    expect(plan.rows.map((row) => [row.id, row.finish, row.landed])).toEqual([
+    expect(plan.rows.map((row) => [row.id, row.finish, row.ready])).toEqual([
       ['a', 5 * MINUTE, 6 * MINUTE],
       ['b', 11 * MINUTE, 11.5 * MINUTE],
     ]);
@@ -231,7 +231,7 @@ describe('a plan', () => {
           expect(plan.makespan).toBeLessThanOrEqual(plan.sequential);
           for (const one of tasks) {
             for (const need of one.needs) {
-              expect(rows.get(one.id)!.start).toBeGreaterThanOrEqual(rows.get(need)!.landed);
+              expect(rows.get(one.id)!.start).toBeGreaterThanOrEqual(rows.get(need)!.ready);
             }
           }
         },

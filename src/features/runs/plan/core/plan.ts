@@ -53,7 +53,7 @@ export interface PlanRow {
   /** When the agent finishes. The checks begin as soon as a check slot is free. */
   readonly finish: number;
   /** When the task's checks have finished. */
-  readonly landed: number;
+  readonly ready: number;
   readonly estimate: number;
   readonly source: 'given' | 'measured' | 'default';
 }
@@ -161,7 +161,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
       worker: schedule.processor[node]! + 1,
       start: schedule.start[node]!,
       finish: schedule.finish[node]!,
-      landed: schedule.finish[node + 1]!,
+      ready: schedule.finish[node + 1]!,
       estimate: ms,
       source,
     });
@@ -271,7 +271,7 @@ function hashPlan(
   rows: readonly PlanRow[],
 ): string {
   const taskRows = tasks.map(hashedFields);
-  const planned = rows.map((row) => [row.id, row.worker, row.start, row.finish, row.landed]);
+  const planned = rows.map((row) => [row.id, row.worker, row.start, row.finish, row.ready]);
   const settings = {
     agents,
     checks,

@@ -166,8 +166,8 @@ class Drafting<T> {
       const stopped = stopReason() ?? this.#timeProblem() ?? (budget.ok ? null : budget.problem);
       if (stopped !== null || !budget.ok) return { ...stopped!, details: errors };
 
-      const fence = (this.#attempts += 1);
-      onAttempt?.(fence, errors);
+      const attemptNumber = (this.#attempts += 1);
+      onAttempt?.(attemptNumber, errors);
       const agent = {
         ...this.#agent,
         timeout: Math.max(
@@ -179,7 +179,7 @@ class Drafting<T> {
         run,
         repository,
         task,
-        fence,
+        fence: attemptNumber,
         agent,
         workspace,
         failures,

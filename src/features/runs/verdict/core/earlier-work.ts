@@ -8,13 +8,13 @@ import { isDiscredited, isFromScreening } from './completion.ts';
 import { requirementGap } from './evidence-label.ts';
 
 /**
- * Describes the landed work of a task and its follow-ups, given in order. The task itself must have
- * landed.
+ * Describes the ready work of a task and its follow-ups, given in order. The task itself must be
+ * ready.
  */
 export function workSoFar(tasks: readonly work.TaskRecord[]): work.EarlierWork {
-  const landed = tasks.filter(({ state }) => state === READY);
-  const first = landed[0]!;
-  return landed.reduce(
+  const ready = tasks.filter(({ state }) => state === READY);
+  const first = ready[0]!;
+  return ready.reduce(
     withRound,
     first.spec.continues ?? {
       task: first.spec.id,

@@ -1,6 +1,6 @@
 /**
  * The optional reasons to hold a change for human review. One is quarantine: with `quarantine: N`,
- * an agent's changes need review until N of them have landed. The other is a screening flag of a
+ * an agent's changes need review until N of them are ready. The other is a screening flag of a
  * kind that the `hold:` setting lists.
  */
 import type { work } from '../../contracts/index.ts';
@@ -55,9 +55,9 @@ function quarantineReason(
   // because it is part of Skein or of the user's goal definitions.
   if (quarantine === undefined || agent?.only !== null) return [];
 
-  // `standing` is the agent's record from other runs, so add the changes that it has landed in this
-  // run. Changes that a person made (`editedBy`) and merges that git made alone (`automatic`) do
-  // not count.
+  // `standing` is the agent's record from other runs, so add the changes that it has finished in
+  // this run. Changes that a person made (`editedBy`) and merges that git made alone (`automatic`)
+  // do not count.
   let accepted = agent.standing?.landed ?? 0;
   for (const { attempts } of tasks.values()) {
     accepted += attempts.filter(

@@ -29,7 +29,7 @@ export function toTipBaseline({
 }
 
 /**
- * Returns the new baseline after a change with these verdicts has landed. `next` has the blob of
+ * Returns the new baseline after a change with these verdicts is ready. `next` has the blob of
  * the new verdicts and the names of the checks that are now unusable.
  */
 export function advanceBaseline(

@@ -20,7 +20,7 @@ import {
   repositoryAt,
 } from '../../workspace/io/repository/git.ts';
 import { changedFolders, collectTree, diffTrees } from '../../workspace/io/repository/take.ts';
-import { readAttemptFence } from '../../workspace/io/repository/workspace.ts';
+import { readAttemptNumber } from '../../workspace/io/repository/workspace.ts';
 import { isTestFile } from '../core/screening/file-roles.ts';
 import { describeCorrection } from './describe-correction.ts';
 import { detachWorkspace } from './hide-changes.ts';
@@ -43,7 +43,7 @@ export async function takeReproduction(
   io: ActivityIo,
 ): Promise<work.TakeResult | null> {
   const attemptDir = dirname(payload.workspace);
-  if (!existsSync(attemptDir) || readAttemptFence(attemptDir) > payload.fence) return null;
+  if (!existsSync(attemptDir) || readAttemptNumber(attemptDir) > payload.fence) return null;
 
   withdrawCheckout(payload.workspace);
   const privateGit = join(attemptDir, 'reproduction.git');

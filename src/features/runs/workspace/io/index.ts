@@ -186,7 +186,7 @@ export {
 } from './repository/take.ts';
 export {
   type Blocked,
-  type LandedCommit,
+  type ReadyCommit,
   type Rebase,
   Transplant,
 } from './repository/transplant.ts';
@@ -196,7 +196,7 @@ export {
   workspaceActivity,
   baseIndexPath,
   earlierIndexPath,
-  readAttemptFence,
+  readAttemptNumber,
 } from './repository/workspace.ts';
 export {
   OWN_CODE_PATHS,

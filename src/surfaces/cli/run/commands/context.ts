@@ -1,5 +1,5 @@
 /**
- * `skein context [run] [task]`: prints the verified results of landed tasks, or the prompt prefix
+ * `skein context [run] [task]`: prints the verified results of ready tasks, or the prompt prefix
  * that model agents share. It changes nothing.
  */
 import {

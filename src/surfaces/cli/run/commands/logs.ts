@@ -198,7 +198,8 @@ async function* attemptsSoFar(
   for (const task of view.tasks.filter(({ spec }) => wanted === null || spec.id === wanted)) {
     for (const attempt of byNumber(task.attempts)) {
       const { fence: attemptNumber, agent } = attempt;
-      const key = { task: task.spec.id, fence: attemptNumber };
+      const key = { task: task.spec.id, attemptNumber };
+      const heading = { task: task.spec.id, fence: attemptNumber };
       const isRunning = attempt.outcome === 'running' && state === 'live';
       // An attempt that is stored as running was interrupted if no process has the run open.
       const outcome = attempt.outcome === 'running' && !isRunning ? 'interrupted' : attempt.outcome;
@@ -213,10 +214,10 @@ async function* attemptsSoFar(
             : null,
         };
       } else if (isRunning) {
-        yield { ...key, role: 'agent', agent, outcome, events: [], note: null };
+        yield { ...heading, role: 'agent', agent, outcome, events: [], note: null };
       } else {
         yield {
-          ...key,
+          ...heading,
           role: 'agent',
           agent,
           outcome,

@@ -23,6 +23,7 @@ import {
   wantsJson,
 } from '../../../shared/surface.ts';
 import { bytes, type Cell, costAmount, type Style, table } from '../../../shared/terminal.ts';
+import { READY } from '../../../../features/runs/contracts/stored-names.ts';
 
 const ACTIONS = ['list', 'show', 'open', 'drop', 'prune'];
 const KEEP_RUNS = 20;
@@ -61,7 +62,7 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
       runReportLines(summary, style, new Set(), delivered, flags.on('all')),
     );
   } else {
-    const tasks = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
+    const tasks = summary.tasks.filter((task) => ![READY, 'blocked'].includes(task.state));
     emit(
       surface,
       json,

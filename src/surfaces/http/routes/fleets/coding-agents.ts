@@ -25,23 +25,23 @@ const CodingAgent = Type.Object(
     reputation: Type.Object({
       score: Share,
       parts: Type.Object({ accuracy: Share, contribution: Share, efficiency: Share, trust: Share }),
-      // First attempts that landed, and were neither reverted nor repaired.
+      // First attempts that became ready, and were neither reverted nor repaired.
       successes: Decayed,
       failures: Decayed,
       capabilities: Type.Array(Type.Object({ name: Text, successes: Decayed, failures: Decayed })),
       tasks: Decayed,
-      // The sum of the agent's shares (Shapley values) in the credit for landed tasks.
+      // The sum of the agent's shares (Shapley values) in the credit for ready tasks.
       shares: Decayed,
       meanCost: Money,
       costPerLanded: Money,
       attempts: Count,
       landed: Count,
       reverted: Count,
-      // Landed changes that broke a later task, which had to repair them.
+      // Ready changes that broke a later task, which had to repair them.
       repaired: Count,
-      // How often another agent landed a task that depends on one of this agent's changes.
+      // How often another agent finished a task that depends on one of this agent's changes.
       builtOn: Count,
-      // How often another agent landed a task that this agent had failed at.
+      // How often another agent finished a task that this agent had failed at.
       takenOver: Count,
     }),
     reverts: Type.Array(Type.Object({ run: Text, task: Text, commit: Text })),

@@ -164,7 +164,7 @@ async function describeFleet(fleet: StoredFleet) {
  * and `next` those of the canary.
  */
 function describeCanary({
-  edition,
+  edition: version,
   state,
   share,
   since,
@@ -174,7 +174,7 @@ function describeCanary({
 }: NonNullable<AgentStatus['release']>): FleetDetail['agents'][number]['canary'] {
   const tally = ({ tried, failed, late }: typeof now) => ({ attempts: tried, failed, late });
   return {
-    version: edition,
+    version,
     state,
     percent: share,
     since,

@@ -27,6 +27,7 @@ import {
   Ticket,
   GROUPED,
 } from './runs-schemas.ts';
+import { READY, RUNNABLE } from '../../../../features/runs/contracts/stored-names.ts';
 
 type Column = (typeof COLUMNS)[number];
 
@@ -35,7 +36,7 @@ type Column = (typeof COLUMNS)[number];
  * `working`.
  */
 const STATES: Readonly<Partial<Record<Column, readonly string[]>>> = {
-  queued: ['waiting', 'ready', 'blocked'],
+  queued: ['waiting', RUNNABLE, 'blocked'],
   'needs-you': ['needs-input', 'held', 'needs-description', 'paused', 'in-review'],
   'not-done': [
     'open',
@@ -47,7 +48,7 @@ const STATES: Readonly<Partial<Record<Column, readonly string[]>>> = {
     'stopped',
     'interrupted',
   ],
-  done: ['landed', 'merged'],
+  done: [READY, 'merged'],
 };
 /**
  * Ticket states that are merely copied from a result of the ticket's task. For these, the board
@@ -181,7 +182,7 @@ export async function taskColumns(context: ApiContext, only?: string): Promise<C
   return (run, original, state) =>
     setAside.has(`${run} ${original}`)
       ? 'not-done'
-      : state === 'landed' && ready.has(`${run} ${original}`)
+      : state === READY && ready.has(`${run} ${original}`)
         ? 'needs-you'
         : columnForState(state);
 }
@@ -285,7 +286,7 @@ async function withDeliveries(
     }
     const places = runs.get(of.digest)!;
     const committed = of.isGrouped ? places.lastCommitted(of.original) : card.task!;
-    const place = card.state === 'landed' ? places.placeOf(committed) : null;
+    const place = card.state === READY ? places.placeOf(committed) : null;
     const landedOn = place?.kind === 'user-branch' ? place.branch : null;
     cards.push({
       ...card,

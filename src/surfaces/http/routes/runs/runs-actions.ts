@@ -129,7 +129,8 @@ async function findRejection(
 ) {
   const { view, live, task } = await findTask(context, { run, task: held.spec.id });
   const attempt = task.attempts.find(
-    ({ fence }) => held.state === 'held' && fence === held.attempts.at(-1)?.fence,
+    ({ fence: attemptNumber }) =>
+      held.state === 'held' && attemptNumber === held.attempts.at(-1)?.fence,
   );
   const isRejected = attempt?.violations.some(
     ({ rule, detail }) =>

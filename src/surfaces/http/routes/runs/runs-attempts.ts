@@ -102,7 +102,7 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
       const { fleet: runs, view, live, task, attempt } = await findAttempt(context, params);
       const key = {
         task: task.spec.id,
-        fence: attempt.fence,
+        attemptNumber: attempt.fence,
         role: query.reviewer === true ? 'reviewer' : 'agent',
       } as const;
       const from = decodeCursor(query.cursor, Offset) ?? (query.tail === true ? 'end' : 0);

@@ -27,11 +27,13 @@ export function describeCandidates(task: work.TaskRecord): Static<typeof Candida
   const { ranked = [] } = task.comparison ?? {};
   // A candidate that was interrupted before it was ranked starts again under a new number.
   const candidates = byNumber(task.attempts).filter(
-    ({ isCandidate, outcome, fence }) =>
-      isCandidate === true && (outcome !== 'interrupted' || ranked.includes(fence)),
+    ({ isCandidate, outcome, fence: attemptNumber }) =>
+      isCandidate === true && (outcome !== 'interrupted' || ranked.includes(attemptNumber)),
   );
   if (candidates.length < 2) return null;
-  const unranked = candidates.map(({ fence }) => fence).filter((fence) => !ranked.includes(fence));
+  const unranked = candidates
+    .map(({ fence: attemptNumber }) => attemptNumber)
+    .filter((attemptNumber) => !ranked.includes(attemptNumber));
   return {
     items: [
       ...ranked.map((attempt, at) => ({ attempt, rank: at + 1 })),
@@ -49,7 +51,7 @@ function explainRanking(
   { attempts, state }: work.TaskRecord,
   { ranked, decidedBy = [] }: work.CandidateComparison,
 ): string[] {
-  const best = attempts.find(({ fence }) => fence === ranked[0]);
+  const best = attempts.find(({ fence: attemptNumber }) => attemptNumber === ranked[0]);
   const reasons = decidedBy.map(
     (criterion, at) =>
       `Attempt ${ranked[at]} ranks above attempt ${ranked[at + 1]}: it ${ADVANTAGES[criterion]}.`,

@@ -39,7 +39,7 @@ export const TASK_PARAMS = { ...RUN_PARAMS, task: Type.String() };
 export interface RunDigest {
   /** The run's row in the list of runs. */
   readonly row: Omit<Static<typeof RunRow>, 'landedOn' | 'onlyOnRunBranch' | 'grouped'>;
-  /** The commit that the run started from, and that of each landed task. */
+  /** The commit that the run started from, and that of each ready task. */
   readonly commits?: { readonly base: string; readonly tasks: ReadonlyMap<string, string> };
   readonly progress?: RunProgress;
   /** Set if the run carries out a fleet's coding task: the id by which the fleet knows the run. */
@@ -53,7 +53,7 @@ export interface RunDigest {
       /** Whether it is the round whose state is that of the whole task. */
       readonly isCurrent: boolean;
       /**
-       * Set for a follow-up task, which is created by a reply to a landed task. It is the id of the
+       * Set for a follow-up task, which is created by a reply to a ready task. It is the id of the
        * original task.
        */
       readonly follows: string | undefined;
@@ -187,13 +187,13 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     cost: cost.unknownAttempts > 0 ? ('unknown' as const) : cost.spent,
     ...estimateFlag([cost]),
   };
-  const landed = new Set(tasks.flatMap(({ spec, state }) => (state === READY ? spec.id : [])));
+  const readyIds = new Set(tasks.flatMap(({ spec, state }) => (state === READY ? spec.id : [])));
   const current = new Set([...groupRounds(tasks).values()].map(currentRound));
   const rows = tasks.map((task) => {
     const { spec, state, attempts, follows, messages, needsReview = [] } = task;
     const { agent = '', endedAt = null, startedAt = record.startedAt } = attempts.at(-1) ?? {};
     const reasons = needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n');
-    const needs = state === 'waiting' ? spec.needs.filter((id) => !landed.has(id)) : [];
+    const needs = state === 'waiting' ? spec.needs.filter((id) => !readyIds.has(id)) : [];
     const waitOrDetail =
       needs.length > 0
         ? `waits for ${needs.join(', ')}`
@@ -235,7 +235,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
 }
 
 /**
- * The label of a landed task, or what a task in progress is doing for its evidence. `planned` is
+ * The label of a ready task, or what a task in progress is doing for its evidence. `planned` is
  * the number of candidates.
  */
 function cardNote(task: work.TaskRecord, planned: number | undefined): string {
@@ -244,7 +244,7 @@ function cardNote(task: work.TaskRecord, planned: number | undefined): string {
     return labelText(completionText(verdicts, verifiedBy, newTests, evidence), evidence);
   }
   const last = attempts.at(-1);
-  const resolved = attempts.find(({ fence }) => fence === last?.resolves);
+  const resolved = attempts.find(({ fence: attemptNumber }) => attemptNumber === last?.resolves);
   if (resolved !== undefined && last?.outcome === 'running') {
     return `resolving a ${conflictText(resolved)}`;
   }

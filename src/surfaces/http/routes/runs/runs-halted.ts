@@ -75,7 +75,7 @@ async function describeIfStoppedBy(
   halts: readonly HaltRow[],
 ): Promise<Static<typeof HaltedRun> | null> {
   const { view, live, fleet: runs } = await findRun(context, run);
-  const { spec, endedAt, sittings, spent } = view.run;
+  const { spec, endedAt, sittings: sessions, spent } = view.run;
   const covering = haltsCoveringRun(view, halts);
   const unfinished = countUnfinished(view.tasks);
   const wasWorking = (endedAt ?? Infinity) >= halt.at;
@@ -96,7 +96,7 @@ async function describeIfStoppedBy(
   return {
     run,
     title,
-    session: sittings,
+    session: sessions,
     unfinished,
     cost: { spent, limit: runCostLimit(spec.limits) },
     obstacle,

@@ -1,5 +1,5 @@
 /**
- * Says where the change of a landed task is now: on its run's branch, or on the branch that the
+ * Says where the change of a ready task is now: on its run's branch, or on the branch that the
  * user has checked out.
  */
 import type { Static } from 'typebox';
@@ -9,9 +9,10 @@ import type { FleetTask } from '../../../../operations/index.ts';
 import type { ApiContext } from '../../context.ts';
 import { allDigests, deliveryReader, type RunDigest, runReader } from './runs-data.ts';
 import type { Place, RunRow } from './runs-schemas.ts';
+import { READY } from '../../../../features/runs/contracts/stored-names.ts';
 
 export interface RunPlaces extends Delivered {
-  /** Null for a task that has not landed, and if git could not be read. */
+  /** Null for a task that is not finished, and if git could not be read. */
   placeOf(task: string): Static<typeof Place> | null;
   /** The id of the last round of this original task that has a commit of its own work. */
   lastCommitted(task: string): string;
@@ -28,10 +29,10 @@ export async function readPlaces(context: ApiContext, run: string | RunDigest): 
   const { places, landing } = delivered;
   // A follow-up edits the work of the earlier tasks of its conversation, after their evidence was
   // gathered.
-  const landed = tasks.filter(({ state, isMerge }) => state === 'landed' && !isMerge);
-  const latest = new Map(landed.map(({ id, follows }) => [follows ?? id, id]));
+  const finished = tasks.filter(({ state, isMerge }) => state === READY && !isMerge);
+  const latest = new Map(finished.map(({ id, follows }) => [follows ?? id, id]));
   const followedUp = new Set(
-    landed.flatMap(({ id, follows }) => (latest.get(follows ?? id) === id ? [] : id)),
+    finished.flatMap(({ id, follows }) => (latest.get(follows ?? id) === id ? [] : id)),
   );
   const current = tasks.filter(({ isCurrent }) => isCurrent);
   const { repository } = (await context.repository())!;
@@ -52,7 +53,7 @@ export async function readPlaces(context: ApiContext, run: string | RunDigest): 
     counts: {
       grouped: {
         tasks: current.length,
-        landed: current.filter(({ state }) => state === 'landed').length,
+        landed: current.filter(({ state }) => state === READY).length,
         onRunBranch: [...latest.values()].filter(isReady).length,
         onUserBranch: [...latest.values()].filter((id) => places.get(id)?.kind === 'user-branch')
           .length,
@@ -73,7 +74,7 @@ export async function fleetTaskPlace(
 ): Promise<Static<typeof Place> | null> {
   if (work?.state !== 'landed') return null;
   const local = (await allDigests(context)).find(({ runId }) => runId === work.runId);
-  const task = local?.tasks.findLast(({ state, isMerge }) => state === 'landed' && !isMerge);
+  const task = local?.tasks.findLast(({ state, isMerge }) => state === READY && !isMerge);
   const found = task === undefined ? null : (await readPlaces(context, local!)).placeOf(task.id);
   const isPushedOnly =
     work.branch !== null && (found?.kind === 'run-branch' || found?.kind === 'missing');

@@ -203,13 +203,13 @@ export const RUN_START_ROUTES: readonly Route[] = [
     handle: ({ context, person, params: { run }, body: { session, costMax } }) =>
       shareWhilePending(context, `${run} ${session} ${costMax}`, async () => {
         const { view, runId } = await findRun(context, run);
-        const { sittings } = view.run;
+        const { sittings: sessions } = view.run;
         if (runId !== undefined) {
           throw new ApiError(409, 'refused', `run ${run} belongs to a fleet`, {
             next: "Reply to the fleet's task instead.",
           });
         }
-        if (sittings !== session) {
+        if (sessions !== session) {
           throw new ApiError(409, 'refused', `run ${run} has been continued in the meantime`);
         }
         const flags =

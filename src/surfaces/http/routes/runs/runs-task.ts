@@ -26,7 +26,7 @@ import { attemptMarks } from '../../../shared/diff-marks.ts';
 import { changeNotes, conflictText, PENDING_TESTS_NOTE } from '../../../shared/change-notes.ts';
 import {
   isHeldForReproduction,
-  landedStatusText,
+  readyStatusText,
   type Task as TaskSummary,
   taskEvidenceLines,
 } from '../../../shared/summary-text.ts';
@@ -78,7 +78,7 @@ export async function describeTask(
     files: spec.claims,
     needsReview: task.needsReview ?? [],
     standing:
-      task.state === 'held' ? requirementsTestedText(task.evidence) : landedStatusText(summary),
+      task.state === 'held' ? requirementsTestedText(task.evidence) : readyStatusText(summary),
     evidence: taskEvidenceLines(summary, 'full'),
     objection: objectionSections(summary.evidence?.reviewer),
     reproduction: await readReproduction(runs.repository, params.run, reproduced, summary),
@@ -147,7 +147,7 @@ function describeAttempts(view: RunView, task: work.TaskRecord, live: boolean) {
       violations,
       ...rest
     }) => {
-      // The verdicts of a held or landed attempt are stored with the task, and those of other
+      // The verdicts of a held or ready attempt are stored with the task, and those of other
       // attempts with the attempt. `said` is the agent's last message.
       const record = task.attempts.find((each) => each.fence === attemptNumber)!;
       const progress = progressOf(task, attemptNumber);

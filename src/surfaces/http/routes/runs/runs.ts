@@ -292,14 +292,14 @@ function describeResume(
   places: RunPlaces,
   isRunHalted: boolean,
 ): Static<typeof Run>['resume'] {
-  const { sittings, reason, held = [] } = view.run;
+  const { sittings: sessions, reason, held = [] } = view.run;
   const shortfall = findShortfall(view, places.dismissed);
   const costMin = shortfall?.limit.scope === 'run' ? shortfall.costMin : undefined;
   // `held` has the halted scopes of the agents that the remaining tasks were waiting for.
   const areAgentsHalted =
     reason === 'killed' && summary.halts.some(({ scope }) => held.includes(scope));
   return {
-    session: sittings,
+    session: sessions,
     needsCostMax: costMin !== undefined,
     ...(costMin !== undefined && { costMin }),
     ...((isRunHalted || areAgentsHalted) && { isHalted: true as const }),

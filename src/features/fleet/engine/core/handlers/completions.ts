@@ -88,7 +88,7 @@ export class Completions {
     const work = this.#workload;
     const { now } = context;
     const { address, until } = work.options;
-    const { agent, correlation, edition, type: inputType, from, at } = item.record;
+    const { agent, correlation, edition: version, type: inputType, from, at } = item.record;
 
     this.#runs.canaries.judge(item, now - from, true, now, out);
     if (done.state !== undefined) {
@@ -112,7 +112,7 @@ export class Completions {
       ...ids,
     };
     if (emitted.length > emittedTypes.length) body['said_count'] = emitted.length;
-    if (edition !== undefined) body['edition'] = edition;
+    if (version !== undefined) body['edition'] = version;
     if (item.record.instance !== undefined) body['instance'] = item.record.instance;
     if (item.record.usage !== undefined) body['usage'] = item.record.usage;
     if (done.steps !== undefined) body['steps'] = done.steps;

@@ -41,8 +41,7 @@ export interface TranscriptEvent extends TranscriptEntry {
 
 export interface TranscriptKey {
   readonly task: string;
-  /** The attempt's number. */
-  readonly fence: number;
+  readonly attemptNumber: number;
   readonly role?: 'agent' | 'reviewer' | 'reproduction' | undefined;
 }
 
@@ -54,7 +53,7 @@ export function transcriptDirectory(places: Places, run: string): string {
 export function transcriptPath(
   places: Places,
   run: string,
-  { task, fence: attemptNumber, role }: TranscriptKey,
+  { task, attemptNumber, role }: TranscriptKey,
 ): string {
   return join(
     transcriptDirectory(places, run),
@@ -68,10 +67,10 @@ export function transcriptPath(
  */
 export function parseTranscriptName(
   name: string,
-): { slug: string; fence: number; role: 'agent' | 'reviewer' } | null {
-  const [, slug, attemptNumber, reviewer] =
+): { slug: string; attemptNumber: number; role: 'agent' | 'reviewer' } | null {
+  const [, slug, digits, reviewer] =
     /^([a-z0-9_-]+)\.(\d{1,15})(\.reviewer)?\.jsonl$/.exec(name) ?? [];
   return slug === undefined
     ? null
-    : { slug, fence: Number(attemptNumber), role: reviewer === undefined ? 'agent' : 'reviewer' };
+    : { slug, attemptNumber: Number(digits), role: reviewer === undefined ? 'agent' : 'reviewer' };
 }

@@ -50,7 +50,7 @@ function attempt(
   const top = temporaryDirectory('transcript');
   const places = repositoryPlaces(top);
   const task = { id: '../Fix it' };
-  const path = transcriptPath(places, '1', { task: task.id, fence: 2, role });
+  const path = transcriptPath(places, '1', { task: task.id, attemptNumber: 2, role });
   const payload = {
     run: '1',
     task,

@@ -34,9 +34,9 @@ export function withTranscript(
   mask?: (text: string) => string,
 ): AgentActivity {
   return async (payload, io) => {
-    const { run, task, fence, role, agent } = payload;
+    const { run, task, fence: attemptNumber, role, agent } = payload;
     const writer = new TranscriptWriter(
-      transcriptPath(places, run, { task: task.id, fence, role }),
+      transcriptPath(places, run, { task: task.id, attemptNumber, role }),
       mask,
     );
     writer.write([{ type: 'start', text: agent.name, task: task.id }]);

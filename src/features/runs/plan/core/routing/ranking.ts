@@ -92,14 +92,16 @@ export function cheaperThanRepair(
 }
 
 /**
- * Ranks by optimistic cost per landed task (cost / success rate). The "equals" come first: agents
+ * Ranks by optimistic cost per ready task (cost / success rate). The "equals" come first: agents
  * with about the same price as the best one, unless they are clearly worse than another of them. An
  * unknown cost counts as the same price. `turn` rotates the order among the equals.
  */
 export function rankByCost(estimates: readonly Estimate[], turn: number): Ranking {
-  const perLanded = ({ costLower, upper }: Estimate): number =>
+  const costPerReady = ({ costLower, upper }: Estimate): number =>
     (costLower ?? Number.MAX_SAFE_INTEGER) / upper;
-  const sorted = estimates.toSorted((a, b) => perLanded(a) - perLanded(b) || b.upper - a.upper);
+  const sorted = estimates.toSorted(
+    (a, b) => costPerReady(a) - costPerReady(b) || b.upper - a.upper,
+  );
   const samePrice = estimates.filter((one) => hasSamePrice(one, sorted[0]!));
   const equals = samePrice.filter((one) => !samePrice.some((other) => isClearlyWorse(one, other)));
   return buildRanking(equals, sorted, turn);

@@ -159,7 +159,7 @@ function signingRefusal(output: readonly string[]): LandRefusal {
 }
 
 /**
- * Restores the `Skein-Run`, `Skein-Task` and `Skein-Identity` trailers that identify a landed task,
+ * Restores the `Skein-Run`, `Skein-Task` and `Skein-Identity` trailers that identify a ready task,
  * if a hook removed them.
  */
 function withSkeinTrailers(message: string, original: string): string {

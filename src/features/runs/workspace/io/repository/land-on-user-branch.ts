@@ -11,7 +11,7 @@ import { derivedCommitMatcher, RunHistory } from './landed.ts';
 import { mergeBase } from './merge-commits.ts';
 import { runBranchRef } from './names.ts';
 import { inspectMove, overlapping } from './obstacles.ts';
-import { type Blocked, type LandedCommit, Transplant, type TransplantPlan } from './transplant.ts';
+import { type Blocked, type ReadyCommit, Transplant, type TransplantPlan } from './transplant.ts';
 
 /** What is to land where, which is known even if it conflicts. */
 export interface LandOutline {
@@ -174,7 +174,7 @@ export async function planLand(
   const branchCommits = await history.since(head);
   const isDerived = derivedCommitMatcher(branchCommits);
   const squashed = new Set(branchCommits.length === 0 ? [] : await findSquashed?.(head));
-  const isOnBranch = (landing: LandedCommit): boolean =>
+  const isOnBranch = (landing: ReadyCommit): boolean =>
     isDerived(landing) || squashed.has(landing.task);
   const ids = new Set([...landings, ...branchCommits].map(({ commit }) => commit));
   let foreign = base === null ? 0 : history.commits.filter(({ commit }) => !ids.has(commit)).length;

@@ -6,7 +6,7 @@ import { type GitIo, repositoryAt } from './git.ts';
 import { parseLandingKeys, parseLanding, type LoggedCommit, readLog } from './landing.ts';
 import { baseRef, runBranchRef } from './names.ts';
 import { readRef } from './refs.ts';
-import type { LandedCommit } from './transplant.ts';
+import type { ReadyCommit } from './transplant.ts';
 
 /**
  * The history of a run's branch. It follows first parents only, so it excludes the commits that
@@ -17,7 +17,7 @@ export class RunHistory {
   /** Oldest first. */
   readonly commits: readonly LoggedCommit[];
   /** The commits that tasks created. */
-  readonly landings: readonly LandedCommit[];
+  readonly landings: readonly ReadyCommit[];
   /** Null if the ref that marks the run's base is gone. */
   readonly base: string | null;
   /** Lists the commits that are reachable from `heads` but not from the run's base. */

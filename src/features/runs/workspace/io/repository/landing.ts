@@ -40,7 +40,7 @@ export interface LandOptions {
 export interface Landing {
   readonly task: string;
   /** The number of the attempt that made the change. */
-  readonly fence: number;
+  readonly attemptNumber: number;
   readonly commit: string;
   /** The commit's `Skein-Run` trailer, needed because task ids repeat between runs. */
   readonly run: string;
@@ -255,7 +255,7 @@ const LANDINGS_MAX = 10_000;
  * Identifies a landing independently of its commit id, so that it is also recognised in rewritten
  * commits.
  */
-const landingKey = ({ run, task, fence: attemptNumber }: Landing): string =>
+const landingKey = ({ run, task, attemptNumber }: Landing): string =>
   `${run} ${task} ${attemptNumber}`;
 
 /**
@@ -312,9 +312,8 @@ export async function readLog(
  * task created the commit.
  */
 export function parseLanding({ commit, message }: LoggedCommit): readonly Landing[] {
-  const [, task, attemptNumber] =
-    /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
+  const [, task, digits] = /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
   if (task === undefined) return [];
   const run = trailers(message, 'Skein-Run').at(-1) ?? '';
-  return [{ task, fence: Number(attemptNumber), commit, run }];
+  return [{ task, attemptNumber: Number(digits), commit, run }];
 }

@@ -39,7 +39,7 @@ import { classifyChanges, isAmong, tryLstat } from './classify-changes.ts';
 import { spellerOfDisk, withRenames } from './respelled-paths.ts';
 import { refsWithOtherWork } from './side-branches.ts';
 import { stage } from './stage.ts';
-import { baseIndexPath, earlierIndexPath, readAttemptFence } from './workspace.ts';
+import { baseIndexPath, earlierIndexPath, readAttemptNumber } from './workspace.ts';
 
 /** A larger patch is stored without its binary data. The commit still has everything. */
 const BINARY_PATCH_BYTES_MAX = 4 * 1024 * 1024;
@@ -104,7 +104,7 @@ export function takeActivity(options: {
   return async (payload, io) => {
     // The agent can write only to `tree/`. Its parent, the attempt directory, belongs to Skein.
     const attemptDir = dirname(payload.workspace);
-    if (!existsSync(attemptDir) || readAttemptFence(attemptDir) > payload.fence) return null;
+    if (!existsSync(attemptDir) || readAttemptNumber(attemptDir) > payload.fence) return null;
 
     const repository = await repositoryAt(io, payload.repository);
     const gitOptions = await runtimeGit(io, options.places, payload);

@@ -21,7 +21,7 @@ import {
 import { findTreeEntry } from './resolve-conflicts.ts';
 import { editTree, listTreeFiles } from './trees.ts';
 
-export interface LandedCommit extends LoggedCommit {
+export interface ReadyCommit extends LoggedCommit {
   readonly task: string;
 }
 
@@ -65,7 +65,7 @@ export interface TransplantPlan {
    */
   readonly upstream: string | null;
   /** The commits of the tasks to exclude from the result, oldest first. */
-  readonly leftOut: readonly LandedCommit[];
+  readonly leftOut: readonly ReadyCommit[];
   /**
    * The tips of other branches that the result builds on. People may have pushed commits of their
    * own to them.

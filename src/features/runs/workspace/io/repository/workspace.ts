@@ -39,7 +39,7 @@ export interface WorkspaceOptions {
  * The file that records the fencing token of the attempt that owns a directory. All attempts of a
  * task use the same directory, and a later attempt has a higher token.
  */
-const FENCE_FILE = 'fence';
+const ATTEMPT_NUMBER_FILE = 'fence';
 
 /** The files by which a nested repository, an environment or a cache marks its folder. */
 const TOOL_MARKERS: ReadonlySet<string> = new Set([
@@ -112,7 +112,7 @@ export function workspaceActivity(
     // workspace.
     await removeAttempt(attemptDir, options.places);
     mkdirSync(attemptDir, { recursive: true });
-    writeFileSync(join(attemptDir, FENCE_FILE), String(payload.fence));
+    writeFileSync(join(attemptDir, ATTEMPT_NUMBER_FILE), String(payload.fence));
     const earlierTree =
       payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
     const checkoutRequest = {
@@ -184,7 +184,7 @@ export function discardActivity(options: {
   return async (payload) => {
     const attemptDir = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
     await serialized(attemptDir, async () => {
-      if (readAttemptFence(attemptDir) <= payload.fence) {
+      if (readAttemptNumber(attemptDir) <= payload.fence) {
         await removeAttempt(attemptDir, options.places);
       }
     });
@@ -202,9 +202,9 @@ function removeAttempt(attemptDir: string, places: Places): Promise<void> {
  * Returns the fencing token of the attempt that the directory was created for, or 0 if it is not
  * recorded.
  */
-export function readAttemptFence(attemptDir: string): number {
+export function readAttemptNumber(attemptDir: string): number {
   try {
-    return Number(readFileSync(join(attemptDir, FENCE_FILE), 'utf8')) || 0;
+    return Number(readFileSync(join(attemptDir, ATTEMPT_NUMBER_FILE), 'utf8')) || 0;
   } catch {
     return 0;
   }

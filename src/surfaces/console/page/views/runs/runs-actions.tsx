@@ -9,6 +9,7 @@ import { Action, Notice, plural, post, type Schema, type View, formatInteger } f
 import { labelBadge, uncheckedList } from './runs-evidence.tsx';
 import { useHaltReason } from './runs-halted.tsx';
 import { stateLabel, ReviewReasons } from './runs-labels.tsx';
+import { READY } from '../../../../../features/runs/contracts/stored-names.ts';
 
 type Edited = Schema<'EditedTask'>;
 
@@ -155,7 +156,7 @@ export function DecisionButtons({
   } as const;
   const approve = async (comment: string): Promise<void> => {
     const { state, detail } = (await decide('approve')(comment)).task;
-    if (state !== 'landed') {
+    if (state !== READY) {
       throw new Error(
         `Your approval was recorded, but ${task} is not ready (${stateLabel(state)}). ${detail}`,
       );

@@ -23,6 +23,7 @@ import {
 import { labelBadge, uncheckedList } from './runs-evidence.tsx';
 import { stateLabel, pullRequestLink, taskHref, ticketLink } from './runs-labels.tsx';
 import { stateBadge } from './runs-places.tsx';
+import { READY } from '../../../../../features/runs/contracts/stored-names.ts';
 
 type Card = Schema<'BoardCard'>;
 
@@ -120,7 +121,7 @@ function drawCard(
 ): View {
   const href =
     task === null ? null : taskHref(run === null ? { fleet: fleet!, agent, task } : { run, task });
-  const isDismissed = column === 'not-done' && ['landed', 'held', 'needs-input'].includes(state);
+  const isDismissed = column === 'not-done' && [READY, 'held', 'needs-input'].includes(state);
   // The task's page has the full text.
   const isTruncated = href !== null && detail.length > DETAIL_CHARS;
   // Leave out what the label's badge already says.
@@ -138,7 +139,7 @@ function drawCard(
         {ticketLink(ticket)}
         {pullRequestLink(pullRequest)}
       </div>
-      {detail !== '' && detail !== stateLabel(state) && state !== 'landed' && (
+      {detail !== '' && detail !== stateLabel(state) && state !== READY && (
         <p>
           {escapeInvisible(
             isTruncated ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail,

@@ -14,6 +14,7 @@ import { ReadOnlyDiff } from '../review/review-diff.tsx';
 import { evidenceList, labelBadge } from './runs-evidence.tsx';
 import { PickAttempt } from './runs-finish.tsx';
 import { attemptBadge, Checks, formatCost, taskHref } from './runs-labels.tsx';
+import { READY } from '../../../../../features/runs/contracts/stored-names.ts';
 
 interface Props {
   readonly run: string;
@@ -73,7 +74,7 @@ function Candidate(
           </h2>
           {labelBadge({
             label: shown.label,
-            place: shown.outcome === 'landed' ? task.place : null,
+            place: shown.outcome === READY ? task.place : null,
           })}
           {attemptBadge(shown)}
           <PickAttempt run={run} task={task} shown={shown} />

@@ -24,6 +24,7 @@ import {
 import { HALTED } from './runs-halted.tsx';
 import { formatCost, stateTone, taskHref } from './runs-labels.tsx';
 import { runStatusText } from './runs-places.tsx';
+import { READY } from '../../../../../features/runs/contracts/stored-names.ts';
 
 type Run = Schema<'Run'>;
 
@@ -34,7 +35,7 @@ interface TaskProps {
 
 const CARD_POLL_MS = 10_000;
 /** The states in which a task does not wait for its run to be resumed. */
-const SETTLED = new Set(['landed', 'held', 'needs-input', 'failed', 'cancelled']);
+const SETTLED = new Set([READY, 'held', 'needs-input', 'failed', 'cancelled']);
 
 /**
  * Shows how the run ended and what continues it. Each step that the console can carry out becomes a

@@ -5,6 +5,7 @@
 import { Action, escapeInvisible, navigate, post, type Schema, type View } from '../../ui.ts';
 import { useHaltReason } from './runs-halted.tsx';
 import { pullRequestLink, taskHref } from './runs-labels.tsx';
+import { READY } from '../../../../../features/runs/contracts/stored-names.ts';
 
 interface Props {
   readonly run: string;
@@ -61,7 +62,7 @@ export function PickAttempt(props: {
   const { run, task, shown } = props;
   const { attempt } = shown;
   const haltReason = useHaltReason(run);
-  const isSettled = task.state === 'landed' || task.state === 'held';
+  const isSettled = task.state === READY || task.state === 'held';
   if (
     !isSettled ||
     shown.outcome !== 'outscored' ||
@@ -76,7 +77,7 @@ export function PickAttempt(props: {
     navigate(taskHref({ run, task: task.rounds[0]! }, { tab: 'diff' }));
   };
   const how =
-    task.state === 'landed'
+    task.state === READY
       ? 'A further commit replaces the chosen change with this one.'
       : 'It replaces the held change.';
   const confirm = {

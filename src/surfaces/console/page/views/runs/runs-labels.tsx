@@ -17,6 +17,7 @@ import {
   escapeInvisible,
 } from '../../ui.ts';
 import { Exact } from '../../components/exact.tsx';
+import { READY } from '../../../../../features/runs/contracts/stored-names.ts';
 
 /**
  * The label and colour for phases of runs, states of tasks, outcomes of attempts and results of
@@ -34,7 +35,7 @@ const LABELS: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
   dismissed: ['dismissed', 'idle'],
   taking: ['collecting', 'busy'],
   vetting: ['evaluating', 'busy'],
-  landed: ['done', 'ok'],
+  [READY]: ['done', 'ok'],
   landing: ['committing', 'busy'],
   accepted: ['accepted', 'ok'],
   held: ['needs review', 'review'],
@@ -111,7 +112,7 @@ export function ticketLink(ticket: Schema<'TicketLink'> | null): Content {
 }
 
 export function attemptState({ outcome, role }: Schema<'TaskAttempt'>): string {
-  return outcome === 'landed'
+  return outcome === READY
     ? 'accepted'
     : role === 'reproduction' && outcome === 'refused'
       ? 'not-usable'

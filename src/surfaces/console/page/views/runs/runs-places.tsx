@@ -10,6 +10,7 @@ import {
   formatInteger,
 } from '../../ui.ts';
 import { badge } from './runs-labels.tsx';
+import { READY } from '../../../../../features/runs/contracts/stored-names.ts';
 
 type Place = Schema<'TaskPlace'>;
 
@@ -28,7 +29,7 @@ export function stateBadge(task: {
 }): View {
   const { state, place, isDismissed = false } = task;
   if (isDismissed && place?.kind !== 'user-branch') return badge('dismissed');
-  if (state !== 'landed' || place === null) return badge(state);
+  if (state !== READY || place === null) return badge(state);
   const [words, tone] = PLACES[place.kind];
   return (
     <Badge tone={tone}>

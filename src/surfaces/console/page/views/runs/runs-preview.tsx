@@ -17,6 +17,7 @@ import {
   type View,
 } from '../../ui.ts';
 import { useHaltReason } from './runs-halted.tsx';
+import { READY } from '../../../../../features/runs/contracts/stored-names.ts';
 
 interface Props {
   readonly run: string;
@@ -48,7 +49,7 @@ export function PreviewButton({ run, task }: Props): View | null {
       />
     );
   }
-  if (task.state !== 'landed' && task.state !== 'held') return null;
+  if (task.state !== READY && task.state !== 'held') return null;
   return (
     <Action
       label="Preview"

@@ -67,6 +67,7 @@ import { placeText, stateBadge } from './runs-places.tsx';
 import { PreviewButton, PreviewPanel } from './runs-preview.tsx';
 import { Transcript } from './runs-transcript.tsx';
 import { Workspace } from './runs-workspace.tsx';
+import { READY } from '../../../../../features/runs/contracts/stored-names.ts';
 
 type Task = Schema<'Task'>;
 type Attempt = Schema<'TaskAttempt'>;
@@ -195,11 +196,11 @@ function TaskActions({ run, task }: { readonly run: string; readonly task: Task 
   const original = task.rounds[0]!;
   const isReady = place?.kind === 'run-branch' && fleetTask === null;
   const isWaiting =
-    (isReady && state === 'landed') ||
-    (cancelledBy === null && state !== 'landed' && (!live || SETTLED.includes(state)));
+    (isReady && state === READY) ||
+    (cancelledBy === null && state !== READY && (!live || SETTLED.includes(state)));
   return (
     <>
-      {live && cancelledBy === null && !['landed', 'landing', 'failed'].includes(state) && (
+      {live && cancelledBy === null && ![READY, 'landing', 'failed'].includes(state) && (
         <CancelTask run={run} task={id} />
       )}
       {isWaiting && !isDismissed && fleetTask === null && <DismissTask run={run} task={original} />}
@@ -210,7 +211,7 @@ function TaskActions({ run, task }: { readonly run: string; readonly task: Task 
         <Land
           run={run}
           task={original}
-          isReady={state === 'landed' && pullRequest === null && !isDismissed}
+          isReady={state === READY && pullRequest === null && !isDismissed}
         />
       )}
     </>
@@ -227,14 +228,14 @@ function replyTarget(run: string, { fleetTask, rounds }: Task): TaskName {
 /** Explains the task's state. */
 function TaskStatusNotice({ task }: { readonly task: Task }): View | null {
   const { state, detail, needsReview, place, notes, pullRequest, isDismissed } = task;
-  const isSetAside = isDismissed && state === 'landed' && place?.kind === 'run-branch';
+  const isSetAside = isDismissed && state === READY && place?.kind === 'run-branch';
   const lines: Content[] =
     state === 'held'
       ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />]
       : [
           isSetAside
             ? 'Dismissed. A reply brings it back.'
-            : place && (state === 'landed' ? '' : 'Earlier rounds: ') + placeText(place),
+            : place && (state === READY ? '' : 'Earlier rounds: ') + placeText(place),
           state !== 'needs-input' && escapeInvisible(detail),
           pullRequestLink(pullRequest),
         ].filter(Boolean);

@@ -91,8 +91,8 @@ function RunList(): View {
     {
       title: 'Finished',
       kind: 'number',
-      cell: ({ grouped: { landed, tasks } }: Row) =>
-        `${formatInteger(landed)} of ${formatInteger(tasks)}`,
+      cell: ({ grouped: { landed: readyCount, tasks } }: Row) =>
+        `${formatInteger(readyCount)} of ${formatInteger(tasks)}`,
     },
     {
       title: 'Cost',

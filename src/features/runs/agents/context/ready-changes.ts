@@ -14,7 +14,7 @@ const SIGNATURES_CHARS_MAX = 4_000;
 const ENTRY_CHARS = 40; // the overhead of an entry's field names and status
 
 /**
- * Wraps the landing activity so that its result includes a summary of each landed commit, which the
+ * Wraps the landing activity so that its result includes a summary of each ready commit, which the
  * task's record then stores.
  */
 export function withChangeSummaries(land: WorkTable['work.land']): WorkTable['work.land'] {
@@ -29,7 +29,7 @@ export function withChangeSummaries(land: WorkTable['work.land']): WorkTable['wo
       );
       return { ...result, changes };
     } catch {
-      // The changes have already landed, so do not fail. Without a summary, later tasks are just
+      // The changes are already ready, so do not fail. Without a summary, later tasks are just
       // told which files the attempt changed.
       return result;
     }

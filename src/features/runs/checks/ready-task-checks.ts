@@ -1,6 +1,6 @@
 /**
- * Reduces the cost of "guards". A task can have a check command of its own. Once the task has
- * landed, that command becomes a guard, which runs again for every later change.
+ * Reduces the cost of "guards". A task can have a check command of its own. Once the task is
+ * ready, that command becomes a guard, which runs again for every later change.
  *
  * Starting a sandbox costs far more than a `grep` or `test`, so such commands are joined into one
  * shell line. The guards that pass are reported as a single verdict.
@@ -20,7 +20,7 @@ const SEPARATE_MAX = 4;
  * takes up to three bytes.
  */
 const LINE_LENGTH_MAX = 32 * 1024;
-/** The prefix that the check activity gives to the name of a landed task's check. */
+/** The prefix that the check activity gives to the name of a ready task's check. */
 const PREFIX = 'check of task ';
 /** Stands in for the task id of a group. It cannot clash with a real id, which has no spaces. */
 const GROUP_TASK_ID = 'list in one sandbox';
@@ -29,7 +29,7 @@ const GROUP_TASK_ID = 'list in one sandbox';
  * Wraps the check activity without changing its outcome. If a group fails, its checks are rerun
  * individually so that the error names the one that failed.
  */
-export function groupingLandedChecks(check: Check): Check {
+export function groupingReadyTaskChecks(check: Check): Check {
   return async (payload, io) => {
     const { guards = [], single } = payload;
     if (guards.length <= SEPARATE_MAX) return check(payload, io);
@@ -71,9 +71,9 @@ function groupGuards(guards: readonly Guard[]): Guard[] {
 function mergePassingVerdicts(
   verdicts: readonly work.VerdictSummary[],
 ): readonly work.VerdictSummary[] {
-  const landedVerdicts = verdicts.filter(({ check }) => check.startsWith(PREFIX));
+  const guardVerdicts = verdicts.filter(({ check }) => check.startsWith(PREFIX));
   const passing = new Set(
-    landedVerdicts.filter(
+    guardVerdicts.filter(
       ({ status, notCompared }) => status === 'green' && notCompared === undefined,
     ),
   );
@@ -82,7 +82,7 @@ function mergePassingVerdicts(
     [...passing].reduce((sum, verdict) => sum + verdict[field], 0);
   const all: work.VerdictSummary = {
     check:
-      passing.size === landedVerdicts.length
+      passing.size === guardVerdicts.length
         ? 'checks of landed tasks'
         : 'other checks of landed tasks',
     status: 'green',

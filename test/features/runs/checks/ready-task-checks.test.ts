@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { groupingLandedChecks } from '../../../../src/features/runs/checks/landed-checks.ts';
+import { groupingReadyTaskChecks } from '../../../../src/features/runs/checks/ready-task-checks.ts';
 import { outcome, project } from './changes.ts';
 
 const looks = ['a', 'b', 'c', 'd', "it's"].map((word, i) => ({
@@ -10,7 +10,7 @@ const NOTE = "a\nb\nc\nd\nit's\n";
 
 async function checked(edits, guards) {
   const { change, started } = await project({ note: NOTE });
-  const check = groupingLandedChecks((payload) =>
+  const check = groupingReadyTaskChecks((payload) =>
     change(edits, { guards: payload.guards, altersChecks: false }),
   );
   const result = await check({ guards }, null);
