@@ -12,7 +12,7 @@ import { type Json, errorMessage } from '../core/kernel/index.ts';
 import type { LetterPosition, LetterTally, RecordQuery } from '../core/ports/index.ts';
 import { recordValue } from '../core/ports/tables.ts';
 import type { FleetSource, RetryPlan } from '../features/fleet/index.ts';
-import type { DeadLetterDone, Outcome } from '../platform/index.ts';
+import type { DeadLetterDone, DeadLetterOutcome } from '../platform/index.ts';
 import { ProblemError } from '../platform/problem.ts';
 import { recordPages } from '../runtime/embedded/pages.ts';
 
@@ -65,7 +65,7 @@ export interface LetterStore {
     keys: readonly string[],
     action: 'retry' | 'drop',
     how?: SettleOptions,
-  ): Promise<readonly Outcome<DeadLetterDone>[]>;
+  ): Promise<readonly DeadLetterOutcome[]>;
 }
 
 export interface SettleOptions {
@@ -229,7 +229,7 @@ export async function settleLetters(
           const key = some[i]!;
           if (outcome.ok) {
             result.settled.push({ host, key, done: outcome.value });
-          } else if (outcome.problem.what.includes(`${key} does not exist`)) {
+          } else if (outcome.isGone === true) {
             result.gone.push({ host, key });
           } else {
             result.failed.push({ host, key, error: outcome.problem.what });

@@ -29,7 +29,8 @@ import {
 import type { OpenHost } from './host-handle.ts';
 import { nextStep } from './next-step.ts';
 import { refuse } from './problem.ts';
-import type { DeadLetterDone, Outcome } from './types.ts';
+import type { DeadLetterOutcome } from './types.ts';
+import { saysLetterIsGone } from '../migrations/platform/missing-letters.ts';
 
 /**
  * The most letters in one command to a running host, and the most characters of their keys, which
@@ -116,8 +117,8 @@ export function deadLetterCommands(send: OpenHost['say']): HostCommands {
   return {
     // During a rolling upgrade, the other nodes of a cluster may send a single letter in this form.
     'dead-letter': (request) => settle(request, request['key']),
-    // `errors` has null for each letter that was settled, and `halted` is true for each that a halt
-    // has refused.
+    // `errors` has null for each letter that was settled. `halted` is true for each that a halt has
+    // refused, and `gone` for each that does not exist.
     async 'dead-letters'(request) {
       const { keys } = request;
       if (!Array.isArray(keys)) return { ok: false, detail: 'dead-letters takes a list of keys' };
@@ -127,12 +128,14 @@ export function deadLetterCommands(send: OpenHost['say']): HostCommands {
           (error: unknown) => error,
         );
       const failures = await Promise.all(keys.map(findFailure));
+      const reasons = failures.map((failure) =>
+        failure instanceof MessageFailedError ? failure.reason : null,
+      );
       return {
         ok: true,
         errors: failures.map((failure) => (failure === null ? null : errorMessage(failure))),
-        halted: failures.map(
-          (failure) => failure instanceof MessageFailedError && failure.reason === 'halted',
-        ),
+        halted: reasons.map((reason) => reason === 'halted'),
+        gone: reasons.map((reason) => reason === 'not-found'),
       };
     },
   };
@@ -148,8 +151,8 @@ export async function commandLetters(
   keys: readonly string[],
   { action, person, from }: LetterCommand,
   next: (key: string) => string,
-): Promise<Outcome<DeadLetterDone>[]> {
-  const outcomes: Outcome<DeadLetterDone>[] = [];
+): Promise<DeadLetterOutcome[]> {
+  const outcomes: DeadLetterOutcome[] = [];
   const done = { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } as const;
   const common = { action, person: person ?? null, from: from ?? null };
   while (outcomes.length < keys.length) {
@@ -163,12 +166,19 @@ export async function commandLetters(
       const error = answer.ok
         ? ((answer['errors'] as readonly (string | null)[] | undefined)?.[i] ?? null)
         : answer.detail;
+      if (error === null) {
+        outcomes.push(done);
+        continue;
+      }
+
+      const gone = answer.ok ? (answer['gone'] as readonly boolean[] | undefined) : [];
+      const isGone = gone === undefined ? saysLetterIsGone(error, key) : gone[i] === true;
       const isHalted =
         answer.ok && (answer['halted'] as readonly boolean[] | undefined)?.[i] === true;
       const advice = isHalted
         ? { next: 'skein halt --list', step: { action: 'lift-halt' } as const }
         : { next: next(key), step: { action: 'show-dead-letters' } as const };
-      outcomes.push(error === null ? done : refuse({ kind: 'refused', what: error, ...advice }));
+      outcomes.push({ ...refuse({ kind: 'refused', what: error, ...advice }), isGone });
     }
   }
   return outcomes;
@@ -189,7 +199,7 @@ export async function retryOrDropLetter(
   action: 'retry' | 'drop',
   person?: string,
   from?: string,
-): Promise<Outcome<DeadLetterDone>> {
+): Promise<DeadLetterOutcome> {
   return (await retryOrDropLetters(location, [key], { action, person, from }))[0]!;
 }
 
@@ -198,7 +208,7 @@ export async function retryOrDropLetters(
   { run, store }: { readonly run: string; readonly store: string },
   keys: readonly string[],
   command: LetterCommand,
-): Promise<Outcome<DeadLetterDone>[]> {
+): Promise<DeadLetterOutcome[]> {
   const next = (key: string): string => `skein dlq show ${key} --run ${run}`;
   const timeoutMs = keys.length > 1 ? COMMAND_TIMEOUT_MS : undefined;
   const answered = await commandLetters(
@@ -211,7 +221,7 @@ export async function retryOrDropLetters(
   if (rest.length === 0) return answered;
   // The host did not answer, so change its store directly. If the host hangs and still locks the
   // store, the error names its process.
-  const outcomes = new Map<string, Outcome<DeadLetterDone>>();
+  const outcomes = new Map<string, DeadLetterOutcome>();
   const done = command.action === 'drop' ? 'dropped' : 'noted';
   try {
     await changeStoredRecords(
@@ -244,12 +254,14 @@ export async function retryOrDropLetters(
       outcomes.set(key, refuse({ kind: 'refused', what: error.message, next: next(key) }));
     }
   }
-  const missing = (key: string): Outcome<DeadLetterDone> =>
-    refuse({
+  const missing = (key: string): DeadLetterOutcome => ({
+    ...refuse({
       kind: 'refused',
       what: `dead letter ${key} does not exist: it may already have been retried or dropped`,
       ...nextStep('show-dead-letters'),
-    });
+    }),
+    isGone: true,
+  });
   return [...answered, ...rest.map((key) => outcomes.get(key) ?? missing(key))];
 }
 

@@ -50,7 +50,14 @@ export type {
   HaltAnswer,
 } from './halt/types.ts';
 export { NEXT_ACTIONS, type NextStep, nextStep } from './next-step.ts';
-export type { Outcome, Problem, DeadLetterDone, SubjectTrace, ExplanationLine } from './types.ts';
+export type {
+  Outcome,
+  Problem,
+  DeadLetterDone,
+  DeadLetterOutcome,
+  SubjectTrace,
+  ExplanationLine,
+} from './types.ts';
 export {
   commandLetters,
   countByAudience,

@@ -62,3 +62,6 @@ export interface SubjectTrace {
  * host is stopped, and will redeliver it when it next opens.
  */
 export type DeadLetterDone = 'handed-in' | 'dropped' | 'noted';
+
+/** The outcome of a retry or a drop. `isGone` means that it failed because there is no such letter. */
+export type DeadLetterOutcome = Outcome<DeadLetterDone> & { readonly isGone?: boolean };

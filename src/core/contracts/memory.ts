@@ -313,7 +313,15 @@ export type MemoryAnswer =
       readonly kept?: readonly string[];
       /** A read-your-writes token that a later recall can wait for. */ readonly token?: string;
     }
-  | { readonly ok: false; readonly reason: MemoryRefusal; readonly message: string };
+  | {
+      readonly ok: false;
+      readonly reason: MemoryRefusal;
+      readonly message: string;
+      /** With `not-found`: the memory to act on, if that is what was not found. */
+      readonly missingId?: string;
+      /** With `denied`: the scope that the agent may not add memories to, if that is the cause. */
+      readonly deniedScope?: string;
+    };
 export type MemoryRefusal =
   | 'denied'
   | 'not-found'

@@ -15,6 +15,7 @@ import { userView } from './engine/client/user-view.ts';
 import { unlessAborted } from './client/abort.ts';
 import { resumedStream } from './client/resumed-stream.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
+import { inputRejection } from './engine/client/input-rejection.ts';
 
 /** One opened instance of a fleet. */
 export interface FleetInstance {
@@ -380,5 +381,5 @@ function always(): boolean {
 
 /** Whether the error proves that the input was not stored, so that sending it again is safe. */
 function isInputRejected(error: ClosedError): boolean {
-  return error.message.endsWith('accepts no more inputs');
+  return inputRejection(error) === 'closing';
 }

@@ -31,6 +31,7 @@ import { formatDuration } from '../../core/kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 import { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';
 import { shownCostLimit, reachedCostLimits } from '../../features/runs/plan/cost-limits.ts';
+import { inferQuotaAgent } from '../../migrations/surfaces/shared/quota-agents.ts';
 
 export { liftCommand, formatHalt } from '../../operations/halt-text.ts';
 
@@ -369,8 +370,9 @@ function notDoneText(tasks: readonly work.TaskRecord[]): string {
 /** Explains a stop for lack of credit, or for a usage limit that the session could not wait for. */
 function quotaText({ run }: RunView): string {
   const resume = `skein resume ${run.spec.run}`;
+  const quotaAgent = run.quotaAgent ?? inferQuotaAgent(run.detail, run.usageLimits);
   const limit = run.usageLimits?.find(
-    ({ agent, until }) => until >= run.deadline && run.detail.startsWith(`agent ${agent} `),
+    ({ agent, until }) => until >= run.deadline && agent === quotaAgent,
   );
   if (limit === undefined) return `${run.detail}; when the quota resets, run ${resume}`;
   return `${run.detail}; ${usageLimitText(usageLimitDocument(limit))}, which is after the time limit; run ${resume} then, or wait with ${resume} --max-minutes none --yes`;

@@ -141,6 +141,7 @@ it('dropping a dead letter is recorded in the store and the ledger, and a missin
   expect(await retryOrDropLetter(at, key, 'drop')).toMatchObject({
     ok: false,
     problem: { kind: 'refused' },
+    isGone: true,
   });
 });
 

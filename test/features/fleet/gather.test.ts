@@ -227,6 +227,7 @@ describe("a fleet's gather", () => {
     const caller = agent('caller', { offers: [Start] }, (_, ctx) => ctx.call(Vote, tea));
     const app = await opened(fleet({ name: 'votes', agents: [...agents, caller] }));
     await expect(app.call(Vote, tea)).rejects.toThrow('offered by both a and b');
+    await expect(app.send(Vote, tea)).rejects.toMatchObject({ rejection: 'contract' });
     await expect(app.call(Start, {})).rejects.toThrow('offered by both a and b');
   });
 

@@ -104,6 +104,8 @@ describe('skein memory', () => {
       ],
       [['recall', 'x', '--limit', '500'], '--limit 500 is not a whole number from 1 to 100'],
       [['forget', '0123456789abcdef.0'], 'there is no memory 0123456789abcdef.0 here'],
+      [['share', '0123456789abcdef.0', '--scope', 'universal'], '0123456789abcdef.0 here'],
+      [['share', '0123456789abcdef.0', '--with', 'agent:memory/bob'], '0123456789abcdef.0 here'],
     ] as const) {
       const { code, text } = await a(...words);
       expect(code > 0).toBe(true);

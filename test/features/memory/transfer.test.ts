@@ -42,6 +42,12 @@ async function contentOf(memory) {
 }
 
 describe('exporting and importing memories', () => {
+  it('says so if an import fails because its scope is denied', async () => {
+    const memory = await open();
+    const importing = memory.import([{ text: 'tea', scope: 'collective/none' }]);
+    await expect(importing).rejects.toMatchObject({ isScopeDenied: true });
+  });
+
   it.each(['all.jsonl', 'all.md'])(
     'through %s keeps everything, and repeating it adds nothing',
     async (name) => {
@@ -129,6 +135,7 @@ describe('importing memories from JSON Lines', () => {
     const error = await memory.import(file('in.jsonl', lines.join('\n'))).catch((thrown) => thrown);
     expect(error).toMatchObject({
       name: 'MemoryImportError',
+      isScopeDenied: false,
       imported: 0,
       message: expect.stringContaining('nothing was imported'),
     });

@@ -13,6 +13,7 @@ import { newId } from '../engine/client/real-time.ts';
 import type { FleetDefinition, SendWithChosenId } from '../types.ts';
 import { userFields } from '../users/methods.ts';
 import { isGeneratedId } from './generated-id.ts';
+import { withRejection } from '../engine/client/input-rejection.ts';
 
 /**
  * Returns a function that validates such a message against the fleet's inputs and passes it to
@@ -30,9 +31,10 @@ export function createChosenIdSender(
     const named = [...inputs.values()].filter(({ name }) => name === type);
     const contract = inputs.get(type) ?? (named.length === 1 ? named[0] : undefined);
     if (contract === undefined) {
-      throw new InvalidOptionError(
+      const error = new InvalidOptionError(
         `${type} is not an input of the fleet ${definition.name}, which accepts ${[...inputs.keys()].join(', ')}`,
       );
+      throw withRejection(error, 'contract');
     }
     // A queued message repeats the user that its data names. That must not count against the size
     // of its options.

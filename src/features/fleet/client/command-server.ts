@@ -43,6 +43,7 @@ import {
   type SendRequest,
 } from './wire.ts';
 import { type AsyncHandlers, dispatchRequest } from '../../../platform/ask.ts';
+import { withRejection } from '../engine/client/input-rejection.ts';
 
 // A request that takes longer than this is answered with `pending`, well before the client times
 // out, and the client repeats it.
@@ -324,9 +325,10 @@ export class CommandServer {
             .find(hasType);
     const contract = inputs.find(hasType) ?? offers.find(hasType) ?? findCommand();
     if (contract === undefined) {
-      throw new InvalidOptionError(
+      const error = new InvalidOptionError(
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
       );
+      throw withRejection(error, 'contract');
     }
     // Choose the idempotency key, so that a repeated request does not send the message twice:
     // - An explicit `key` is used as it is.

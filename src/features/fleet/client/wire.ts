@@ -35,6 +35,12 @@ import type { ApprovalRequest, Receipt, RetryOptions } from '../engine/index.ts'
 import type { ListedContract } from '../catalog/contract-list.ts';
 import type { Offer } from '../shards/offers.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
+import {
+  type InputRejection,
+  inputRejection,
+  withRejection,
+} from '../engine/client/input-rejection.ts';
+import { inferRejection } from '../../../migrations/features/fleet/client/unmarked-rejections.ts';
 
 /** A larger request does not fit the socket. It is passed as a file in `REQUEST_FOLDER`. */
 export const INLINE_BYTES_MAX = 60_000;
@@ -178,10 +184,12 @@ export interface WireError {
   readonly reason?: string;
   readonly path?: string;
   readonly fields?: readonly FieldError[];
+  readonly rejection?: InputRejection;
 }
 
 export function encodeError(error: unknown): WireError {
   const { code = 'failed', retryable = false, reason, path } = (error ?? {}) as Partial<WireError>;
+  const rejection = inputRejection(error);
   return {
     code,
     message: errorMessage(error),
@@ -189,10 +197,15 @@ export function encodeError(error: unknown): WireError {
     ...(typeof reason === 'string' ? { reason } : {}),
     ...(typeof path === 'string' ? { path } : {}),
     ...(error instanceof InvalidDataError && error.fields.length > 0 && { fields: error.fields }),
+    ...(rejection !== undefined && { rejection }),
   };
 }
 
-export function decodeError({ code, message, retryable, ...fields }: WireError): Error {
+export function decodeError(error: WireError): Error {
+  return withRejection(createError(error), error.rejection ?? inferRejection(error.message));
+}
+
+function createError({ code, message, retryable, ...fields }: WireError): Error {
   switch (code) {
     case 'invalid-option':
       return new InvalidOptionError(message);

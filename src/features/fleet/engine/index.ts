@@ -359,3 +359,4 @@ export type {
   Resolve,
 } from './definition/conflict-contracts.ts';
 export type { ModelPricing } from './definition/usage.ts';
+export { type InputRejection, inputRejection, withRejection } from './client/input-rejection.ts';

@@ -64,6 +64,7 @@ import { ResultPoller } from './result-poller.ts';
 import { type ClaimKeys, partitionOfInput, Sender } from './sender.ts';
 import { mergeStatus } from './status.ts';
 import type { AgentCalls } from '../mesh/gather/gather-agents.ts';
+import { withRejection } from '../engine/client/input-rejection.ts';
 
 const OUTPUTS_LIMIT = 100;
 
@@ -203,7 +204,8 @@ export class FleetRouter {
   ): Promise<Receipt> {
     this.#link.closed.throwIfAborted();
     if (this.#stopping.aborted) {
-      throw new ClosedError('the node is stopping and accepts no more inputs');
+      const error = new ClosedError('the node is stopping and accepts no more inputs');
+      throw withRejection(error, 'closing');
     }
     const [, input] = acceptInput(this.#inputContracts, given, data, options, newId());
     const contract = requireInputContract(this.#inputContracts, input.type);

@@ -28,6 +28,7 @@ import type { TransferFormat } from './formats.ts';
 import { compareHolders, noteKey, sourceHash, sourcesIn } from './note-keys.ts';
 import type { Located } from './sources.ts';
 import type { ImportedNote, NotesPage, Stored, TransferAccess } from './store.ts';
+import { saysScopeIsDenied } from '../../../migrations/features/memory/transfer/denied-scopes.ts';
 
 const BATCH_ENTRIES = 128;
 const BATCH_CHARS = 500_000;
@@ -85,12 +86,14 @@ export class MemoryImportError extends SkeinError {
   readonly problems: readonly string[];
   /** The number of memories that were stored before the import stopped. */
   readonly imported: number;
+  /** @internal Whether the first problem is a scope that the importer may not write to. */
+  readonly isScopeDenied: boolean;
 
   constructor(
     problems: readonly string[],
     count: number,
     imported: number,
-    options: ErrorOptions = {},
+    options: ErrorOptions & { readonly isScopeDenied?: boolean } = {},
   ) {
     const more =
       count > 1 ? ` (and ${count - 1} more ${count === 2 ? 'problem' : 'problems'})` : '';
@@ -102,6 +105,7 @@ export class MemoryImportError extends SkeinError {
     super('import-failed', `${problems[0]}${more}; ${state}`, options);
     this.problems = problems;
     this.imported = imported;
+    this.isScopeDenied = options.isScopeDenied ?? false;
   }
 }
 
@@ -437,12 +441,15 @@ class Import {
   }
 
   #throwIfRefused(batch: readonly LocatedEntry[], results: readonly Stored[]): void {
+    const first = results.find((result) => 'refused' in result);
+    if (first === undefined) return;
+
     const problems = results.flatMap((result, i) =>
       'refused' in result ? [`${batch[i]!.where}: ${result.refused}`] : [],
     );
-    if (problems.length > 0) {
-      throw new MemoryImportError(problems.slice(0, LISTED_MAX), problems.length, this.imported);
-    }
+    throw new MemoryImportError(problems.slice(0, LISTED_MAX), problems.length, this.imported, {
+      isScopeDenied: first.isScopeDenied ?? saysScopeIsDenied(first.refused),
+    });
   }
 
   #warn(where: string, message: string): void {

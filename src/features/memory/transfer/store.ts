@@ -42,7 +42,7 @@ const NO_OPERATORS: ReadonlySet<string> = new Set();
  */
 export type Stored =
   | { readonly id: string; readonly state: 'new' | 'known' | 'differs' | 'ended' }
-  | { readonly refused: string };
+  | { readonly refused: string; readonly isScopeDenied?: boolean };
 
 export type ImportedNote = Pick<memory.EngramRecord, 'id' | 'origin' | 'tags' | 'changed'> & {
   readonly key: string;
@@ -393,12 +393,12 @@ export class TransferStore {
     const answer = await this.#client.say(memory.ReviseIntent, { id, validTo }, agent);
     // Ending changes the memory's deduplication key, so the index must be rebuilt.
     this.#imports.clear();
-    return answer.ok ? { id, state: 'ended' } : { refused: answer.message };
+    return answer.ok ? { id, state: 'ended' } : toRefused(answer);
   }
 
   async #sendImport(agent: string, request: memory.ImportRequest): Promise<Stored> {
     const answer = await this.#client.say(memory.ImportIntent, request, agent);
-    return answer.ok ? { id: answer.id!, state: 'new' } : { refused: answer.message };
+    return answer.ok ? { id: answer.id!, state: 'new' } : toRefused(answer);
   }
 
   /**
@@ -456,4 +456,8 @@ function exportedScopeName(scope: string, path: string): Pick<MemoryEntry, 'scop
   const instance = scope.slice(`instance/${path}/`.length);
   if (isHashedInstance(instance)) return { scope };
   return { scope: 'instance', ...(instance === 'main' ? {} : { instance }) };
+}
+
+function toRefused({ message, deniedScope }: memory.MemoryAnswer & { readonly ok: false }): Stored {
+  return { refused: message, isScopeDenied: deniedScope !== undefined };
 }

@@ -82,7 +82,9 @@ export function reportChecks(
   { report: screened, findings }: Screening,
   { base, result }: CheckedChange,
 ): CheckReport | null {
-  const { verdicts, flaky = [], violations, failure, untested } = result;
+  const { verdicts, flaky = [], failure, untested } = result;
+  // A report has only these fields.
+  const violations = result.violations.map(({ rule, detail }) => ({ rule, detail }));
   const checked = {
     ...screened,
     verdicts,
@@ -112,7 +114,7 @@ export function reportChecks(
   const allow = (spec.allow ?? []).filter((kind) => kind !== 'reproduction');
   const reasons = pendingReasons({ spec: { ...spec, allow } }, task, findings, withShortfalls);
   const allowed = allReviewReasons(findings, withShortfalls).filter(
-    (reason) => !reasons.includes(reason),
+    ({ kind, detail }) => !reasons.some((held) => held.kind === kind && held.detail === detail),
   );
   const { verifiedBy, newTests = [], evidence = null } = completion;
   const isBelowRequired =

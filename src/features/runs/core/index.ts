@@ -166,7 +166,6 @@ export { namesItem } from '../verdict/core/task-wording.ts';
 export {
   assessedEvidence,
   completionEvidence,
-  ONLY_COMMENTS,
   missingReproduction,
   missingResult,
 } from '../verdict/core/completion.ts';

@@ -133,5 +133,5 @@ function shortenViolations(
 ): work.Violation[] {
   return violations
     .slice(0, count)
-    .map(({ rule, detail }) => ({ rule, detail: truncate(detail, length, '') }));
+    .map((violation) => ({ ...violation, detail: truncate(violation.detail, length, '') }));
 }

@@ -1106,6 +1106,7 @@ describe("a model provider's usage limit", () => {
     expect(minutes.slice(0, 8)).toEqual([1, 2, 4, 8, 16, 32, 60, 60]);
     expect(minutes.length).toBe(100);
     expect(run.run.reason).toBe('quota');
+    expect(run.run.quotaAgent).toBe(run.run.spec.agents[0].name);
   });
 
   it('counts once if concurrent attempts hit it, and causes exponential backoff if its reset time has passed', () => {
@@ -1129,6 +1130,7 @@ describe("a model provider's usage limit", () => {
     run.land('b');
     expect(run.run.phase).toBe('stopped');
     expect(run.run.reason).toBe('quota');
+    expect(run.run.quotaAgent).toBe(run.run.spec.agents[0].name);
     expect(run.wait).toEqual({ agent: 'one', until: 2 * HOUR });
   });
 

@@ -418,11 +418,8 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     if (wait === null || wait.until < run.deadline) return;
 
     const { message } = currentUsageLimit(run, wait.agent, now)!;
-    this.#stopping.stop(
-      'quota',
-      describeRefusal(wait.agent, { kind: 'usage-limit', message }),
-      false,
-    );
+    const detail = describeRefusal(wait.agent, { kind: 'usage-limit', message });
+    this.#stopping.stopForQuota(wait.agent, detail);
   }
 
   /** Ends the session if no work is running or can start. `run.held` lists the halted scopes. */

@@ -19,6 +19,8 @@ import { nextStep } from '../../../platform/next-step.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { ReviewSite } from './review-run.ts';
+import type { HostReply } from '../../../runtime/embedded/control/host-file.ts';
+import { inferErrorCode } from '../../../migrations/features/runs/delivery/uncoded-answers.ts';
 
 // Delivery is retried, because a host that is starting or closing has the store open but is not
 // listening.
@@ -205,17 +207,21 @@ export async function deliverReply(
 
 async function send({ places }: ReplySite, reply: work.Reply): Promise<void> {
   const answer = await sendSigned(places, 'reply', reply);
-  const detail =
-    answer.kind === 'no-answer'
-      ? answer.detail
-      : answer.kind === 'answer' && !answer.answer.ok
-        ? answer.answer.detail
-        : null;
-  // A run that has just ended rejects the reply, and is resumed on the next try.
-  if (detail !== null && !detail.endsWith('is closed')) {
+  const detail = findReplyFailure(answer);
+  if (detail !== null) {
     throw new ProblemError({ kind: 'refused', what: detail, ...nextStep('show-run', reply.run) });
   }
   await sleep(answer.kind === 'answer' ? 20 : RETRY_MS);
+}
+
+/** Why the reply failed for good. Null if it was delivered, or if another try may deliver it. */
+export function findReplyFailure(reply: HostReply): string | null {
+  if (reply.kind === 'no-answer') return reply.detail;
+  if (reply.kind !== 'answer' || reply.answer.ok) return null;
+
+  // A run that has just ended rejects the reply, and is resumed on the next try.
+  const { detail, code = inferErrorCode(detail) } = reply.answer;
+  return code === 'closed' ? null : detail;
 }
 
 export function findTask({ run, tasks }: RunView, id: string): work.TaskRecord {

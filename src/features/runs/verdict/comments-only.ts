@@ -1,7 +1,6 @@
 /** Flags a change for review if it edits only comments although its task asks for more. */
 import type { work } from '../contracts/index.ts';
 import type { GitIo } from '../workspace/io/repository/git.ts';
-import { ONLY_COMMENTS } from './core/completion.ts';
 import { asksOnlyForComments } from './core/task-wording.ts';
 import { isDocument } from './core/screening/file-roles.ts';
 import { readPatch } from './core/screening/patch.ts';
@@ -56,8 +55,8 @@ export async function commentsOnlyReasons(
   }
 
   const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
-  const detail = `${ONLY_COMMENTS} in ${paths.slice(0, FILES_NAMED).join(', ')}${more}, and the task asks for more`;
-  return [{ kind: 'incomplete', detail }];
+  const detail = `only comments changed in ${paths.slice(0, FILES_NAMED).join(', ')}${more}, and the task asks for more`;
+  return [{ kind: 'incomplete', detail, isOnlyComments: true }];
 }
 
 /**

@@ -7,6 +7,7 @@ import { chmodSync, existsSync, lstatSync, mkdirSync, statSync, unlinkSync } fro
 import { createServer, connect, type Server, type Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { LineFramer } from '../line-framer.ts';
+import { SkeinError } from '../../../core/kernel/errors.ts';
 
 export const REQUEST_BYTES_MAX: number = 64 * 1024;
 const CLIENTS_MAX = 64; // ample: a terminal, an editor or a dashboard needs only one connection
@@ -20,7 +21,8 @@ export interface ControlRequest {
 
 export type ControlAnswer =
   | { readonly ok: true; readonly [field: string]: unknown }
-  | { readonly ok: false; readonly detail: string };
+  /** `code` is that of the `SkeinError` that the handler threw. */
+  | { readonly ok: false; readonly detail: string; readonly code?: string };
 
 export type ControlHandler = (request: ControlRequest) => ControlAnswer | Promise<ControlAnswer>;
 
@@ -187,6 +189,7 @@ async function handleRequest(line: string, handler: ControlHandler): Promise<Con
     }
     return await handler(request as ControlRequest);
   } catch (error) {
+    if (error instanceof SkeinError) return { ok: false, detail: error.message, code: error.code };
     return { ok: false, detail: error instanceof Error ? error.message : String(error) };
   }
 }

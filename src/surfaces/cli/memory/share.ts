@@ -18,6 +18,7 @@ import {
   memoryNotFound,
   refused,
 } from './outcomes.ts';
+import { inferMissingId } from '../../../migrations/surfaces/cli/missing-memories.ts';
 
 /**
  * With `--scope`, copies a memory into that scope (`PromoteIntent`). With `--with`, offers a copy
@@ -63,9 +64,8 @@ export async function share(
           ...transform,
         });
   if (!answer.ok) {
-    return answer.reason === 'not-found' && answer.message.includes(id)
-      ? memoryNotFound(id)
-      : refused(answer);
+    const missingId = answer.missingId ?? inferMissingId(answer, id);
+    return missingId === undefined ? refused(answer) : memoryNotFound(missingId);
   }
   const to = scope ?? recipient!;
   return done(

@@ -46,7 +46,7 @@ export async function transfer(
     if (error instanceof InvalidOptionError) return usage(error.message, 'skein help memory');
     if (!(error instanceof MemoryImportError)) throw error;
     const { message: what, problems } = error;
-    const next = /may not write/.test(what)
+    const next = error.isScopeDenied
       ? 'choose a scope for the entries with --scope'
       : 'fix this and import again; entries that are already stored are skipped';
     return { ok: false, problem: { kind: 'refused', what, details: problems.slice(1), next } };

@@ -21,6 +21,7 @@ import { PAGE, Page, paginate } from '../pagination.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
 import { ROUTES } from '../routes/index.ts';
 import { allowedSignal, endText, maySignal, TokenView, withoutCauses } from './view.ts';
+import { inputRejection } from '../../../features/fleet/engine/client/input-rejection.ts';
 
 type Fields = Readonly<Record<string, string>>;
 type Request = ApiRequest<Fields, Fields, Fields, Fields>;
@@ -239,10 +240,7 @@ async function ownMessage(
  */
 function isContractRefused(error: unknown): boolean {
   if (error instanceof ApiError) return error.problem.code === 'unknown-contract';
-  return (
-    error instanceof SkeinError &&
-    /^\S+ is (?:not an input of|offered by both) /.test(error.message)
-  );
+  return inputRejection(error) === 'contract';
 }
 
 function notOpen(): ApiError {

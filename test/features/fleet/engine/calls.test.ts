@@ -194,12 +194,16 @@ it('drains: running handlers finish, queued messages stay, and callers get a Clo
   const queued = first.result(id).catch((error) => error);
   await started.promise;
   const drained = first.drain();
-  await expect(first.send(Outer, { n: 9 })).rejects.toMatchObject({ code: 'closed' });
+  await expect(first.send(Outer, { n: 9 })).rejects.toMatchObject({
+    code: 'closed',
+    rejection: 'closing',
+  });
   await first.signal(id, 'after the stop');
   release.resolve();
   expect(await drained).toMatchObject({ unfinished: 0 });
   expect(await running).toBe(0);
   expect(await queued).toMatchObject({ code: 'closed' });
+  expect(await queued).not.toHaveProperty('rejection');
   await expect(first.status()).rejects.toMatchObject({ code: 'closed' });
   const second = await open({ agents: [worker] });
   expect(await second.result(id)).toBe(1);

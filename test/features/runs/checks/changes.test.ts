@@ -76,6 +76,21 @@ describe('a change to code alone', () => {
     ]);
   });
 
+  it("records whether a failing task check is the task's own", async () => {
+    const { change } = await project({ note: 'kept' }, ['true']);
+    const guards = [{ task: 'first', command: 'grep -q kept note' }];
+    const { violations } = await change({ note: 'lost' }, { guards, taskChecks: ['test -f new'] });
+    expect(violations.map(({ subject }) => subject)).toEqual(['own-check', 'guard']);
+  });
+
+  it('is rejected with the output of the checks that it broke, and of no other', async () => {
+    const files = { lint: 'echo old trouble; exit 1', 'lint-css': 'echo new trouble; test -f ok' };
+    const { change } = await project({ ...files, ok: '' }, ['sh lint', 'sh lint-css']);
+    const { failure } = await change({ 'lint-css': 'echo new trouble; exit 1' });
+    expect(failure).toContain('Output of `sh lint-css`');
+    expect(failure).not.toContain('old trouble');
+  });
+
   it("is held, and not verified, by its task's own check if that skips every test", async () => {
     const script = 'test -f fixed || exit 1\necho TAP version 13\necho "ok - adds # SKIP"\n';
     const { change } = await project({ 'test/own.sh': script }, ['true']);

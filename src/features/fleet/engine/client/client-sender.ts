@@ -36,6 +36,7 @@ import { type ChooseAddress, UserAddresses, userOfInput } from './user-addresses
 import { UserBlobs } from '../storage/user-blobs.ts';
 import { hasThreads } from '../core/threads.ts';
 import { inputWorkId } from '../execution/work-ids.ts';
+import { withRejection } from './input-rejection.ts';
 
 export const CONTROL = { priority: 0 } as const;
 
@@ -249,8 +250,10 @@ export class ClientSender {
     };
 
     const answer = await (contract.wrapsOutput === true ? say() : this.#admission.admit(enter));
-    const refused = (answer as { readonly refused?: string } | null)?.refused;
-    if (refused !== undefined) throw new InvalidDataError(refused);
+    const refusal = answer as { readonly refused?: string; readonly rejection?: 'contract' } | null;
+    if (refusal?.refused !== undefined) {
+      throw withRejection(new InvalidDataError(refusal.refused), refusal.rejection);
+    }
     if (typeof answer !== 'string') return { id };
 
     const firstId = receiptAnswer(answer) as Id;
@@ -330,6 +333,9 @@ function envelopeSubject(options: Input['options'], to: string | undefined): str
 
 function noop(): void {}
 
-function closingError(): ClosedError {
-  return new ClosedError('the flow is closing and accepts no more inputs');
+function closingError(): Error {
+  return withRejection(
+    new ClosedError('the flow is closing and accepts no more inputs'),
+    'closing',
+  );
 }

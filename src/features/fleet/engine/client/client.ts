@@ -100,6 +100,7 @@ import { sliceAnswer } from '../storage/thread-queries.ts';
 import { ThreadReader } from '../storage/thread-reader.ts';
 import { askFlow } from '../ask.ts';
 import type { FindUnprotected } from '../definition/unprotected-fields.ts';
+import { withRejection } from './input-rejection.ts';
 
 export type { ClusterServices } from './client-sender.ts';
 
@@ -695,7 +696,8 @@ export function requireInputContract(
   const contract = inputs.get(type);
   if (contract !== undefined) return contract;
   const known = [...inputs.keys()].filter((one) => !one.startsWith('skein.'));
-  throw new InvalidDataError(
+  const error = new InvalidDataError(
     `${type} is not an input of this flow, which accepts ${known.join(', ')}`,
   );
+  throw withRejection(error, 'contract');
 }

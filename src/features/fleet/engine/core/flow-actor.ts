@@ -751,7 +751,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
         ? contract === undefined || contract.risk === 'gated'
         : contract === undefined && !isFromFlowActor
     ) {
-      return refuse(
+      return refuseContract(
         `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
         out,
       );
@@ -776,7 +776,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       return refuse(`no agent ${to} offers ${type}`, out);
     }
     const ambiguity = isFromFlowActor || to !== undefined ? null : findAmbiguity(type, offerers);
-    if (ambiguity !== null) return refuse(ambiguity, out);
+    if (ambiguity !== null) return refuseContract(ambiguity, out);
 
     const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
@@ -863,6 +863,11 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
 
 function refuse(refused: string, out: ColdEffects): void {
   out.answer({ refused });
+  out.releaseKey?.();
+}
+
+function refuseContract(refused: string, out: ColdEffects): void {
+  out.answer({ refused, rejection: 'contract' });
   out.releaseKey?.();
 }
 

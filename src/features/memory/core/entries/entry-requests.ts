@@ -300,7 +300,8 @@ export class EntryRequests implements MemoryPart {
     const { out, now } = incoming;
     const settings = this.#scopes.settings(name);
     if (!mayWrite(requester, name, settings)) {
-      return errorAnswer('denied', `${requester.name} may not write to ${name}`);
+      const message = `${requester.name} may not write to ${name}`;
+      return { ...errorAnswer('denied', message), deniedScope: name };
     }
     const denied = this.rights.refusal(incoming, name);
     if (denied !== null) return denied;
@@ -655,10 +656,8 @@ export class EntryRequests implements MemoryPart {
 
 function notFound(id: string, requester: Requester): memory.MemoryAnswer {
   const whose = requestingUser(requester) === null ? '' : ' of this user';
-  return errorAnswer(
-    'not-found',
-    `there is no memory ${id}${whose} that ${requester.name} may read`,
-  );
+  const message = `there is no memory ${id}${whose} that ${requester.name} may read`;
+  return { ...errorAnswer('not-found', message), missingId: id };
 }
 
 /**

@@ -192,10 +192,8 @@ export class Shares implements MemoryPart {
     for (const each of ids) {
       const entry = this.#entries.readToActOn(each, requester);
       if (entry === null) {
-        return errorAnswer(
-          'not-found',
-          `there is no memory ${each} that ${requester.name} may read`,
-        );
+        const message = `there is no memory ${each} that ${requester.name} may read`;
+        return { ...errorAnswer('not-found', message), missingId: each };
       }
       const denied = this.#entries.rights.refusal(incoming, entry.scope);
       if (denied !== null) return denied;

@@ -45,7 +45,7 @@ export interface CheckRules {
   /** Formats the feedback that an agent gets about a rejected change. */
   readonly failureText: (
     violations: readonly work.Violation[],
-    verdicts: readonly work.CheckVerdict[],
+    rejecting: readonly work.CheckVerdict[],
   ) => string;
   /** Verifies a change further after it has passed the landing rule. */
   readonly examine?: (
@@ -204,12 +204,15 @@ async function judgeRuns(
     tree: payload.tree,
   }));
   const diagnosis = new Diagnosis(payload, checks, io);
-  const buildResult = async (violations: readonly work.Violation[]): Promise<work.CheckResult> => ({
+  const buildResult = async (
+    violations: readonly work.Violation[],
+    rejecting: readonly Verdict[] = [],
+  ): Promise<work.CheckResult> => ({
     verdicts: await Promise.all(verdicts.map((verdict) => diagnosis.summarize(verdict))),
     violations,
     blob: await io.blobs.put(serializeVerdicts(verdicts)),
     failure:
-      violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
+      violations.length === 0 ? '' : rules.failureText(violations, rejecting).slice(0, FAILURE_MAX),
   });
 
   // `problem` means that the tree's dependencies could not be installed. If its manifest is
@@ -232,7 +235,8 @@ async function judgeRuns(
     ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, taskSpecs[at]!.landed)),
   ];
   if (violations.length > 0) {
-    return { ...(await buildResult(violations)), ...optionalList('flaky', flaky, FLAKY_MAX) };
+    const result = await buildResult(violations, [...outcome.rejecting, ...taskVerdicts]);
+    return { ...result, ...optionalList('flaky', flaky, FLAKY_MAX) };
   }
 
   const passed = await buildResult([]);
@@ -355,7 +359,8 @@ function taskCheckViolation(
   if (status === 'green') return [];
   const undoWarning =
     landed === null ? '' : `; this change would undo task ${landed}, which is finished`;
-  return [{ rule: 'task-check-failed', detail: `${check}: ${cause || status}${undoWarning}` }];
+  const detail = `${check}: ${cause || status}${undoWarning}`;
+  return [{ rule: 'task-check-failed', detail, subject: landed === null ? 'own-check' : 'guard' }];
 }
 
 async function untestedTaskChecks(

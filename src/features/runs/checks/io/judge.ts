@@ -48,6 +48,8 @@ export interface Compared {
 export interface CheckComparison {
   readonly compared: readonly Compared[];
   readonly violations: readonly work.Violation[];
+  /** The verdicts of the checks that have violations. */
+  readonly rejecting: readonly VerdictWithSpec[];
   readonly review: readonly work.ReviewReason[];
   /** Checks that give no meaningful result on this tree. */
   readonly unusable: readonly work.UnusableCheck[];
@@ -132,6 +134,7 @@ export class Judge {
     diagnosis: Diagnosis,
   ): Promise<CheckComparison> {
     const violations: work.Violation[] = [];
+    const rejecting: VerdictWithSpec[] = [];
     const review: work.ReviewReason[] = [];
     const unusable: work.UnusableCheck[] = [];
 
@@ -179,7 +182,7 @@ export class Judge {
         (await diagnosis.outsideCode(after)) !== null &&
         this.#onlyNewTestsFail(before, after);
 
-      if (!isBlockedByEnvironment) violations.push(...found);
+      const ownViolations = isBlockedByEnvironment ? [] : [...found];
       if (problem !== null && (wasUnusable || isNewlyUnusable)) {
         unusable.push(await diagnosis.withOutput(problem, after, unusable.length));
         review.push({
@@ -212,8 +215,11 @@ export class Judge {
       // A check that was unusable counts as fixed once it gives results, even if some are failures.
       const isRepaired = wasUnusable && problem === null;
       if (this.#mends.has(check) && !isRepaired) {
-        violations.push(...this.#notFixedViolations(before, after));
+        ownViolations.push(...this.#notFixedViolations(before, after));
       }
+
+      violations.push(...ownViolations);
+      if (ownViolations.length > 0) rejecting.push(after);
     }
 
     for (const check of this.#mends) {
@@ -226,7 +232,7 @@ export class Judge {
       ...verdicts.map((after) => ({ before: this.#before.get(after.check) ?? null, after })),
       ...this.#removed.map((before) => ({ before, after: null })),
     ];
-    return { compared, violations, review, unusable };
+    return { compared, violations, rejecting, review, unusable };
   }
 
   #regressions(before: VerdictWithSpec, after: Verdict): readonly work.Violation[] {

@@ -121,6 +121,8 @@ export interface RunRecord {
     | 'landing-refused';
   /** A readable explanation of `reason`. */
   readonly detail: string;
+  /** With the reason `quota`: the agent that its provider refused. */
+  readonly quotaAgent?: string;
   /** True if running work was cancelled instead of being allowed to finish. */
   readonly cancelling: boolean;
   readonly tip: string;

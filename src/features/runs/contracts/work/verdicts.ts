@@ -129,6 +129,13 @@ export interface Violation {
     | 'upgrade-failed'
     | 'forbidden';
   readonly detail: string;
+  /**
+   * @internal What failed, if a check reported it. Reports leave it out.
+   * - With `test-failed`: an `existing-test`, a `new-test`, or the `test-count` of a runner that
+   *   names no tests.
+   * - With `task-check-failed`: the task's `own-check`, or the `guard` of a finished task.
+   */
+  readonly subject?: 'existing-test' | 'new-test' | 'test-count' | 'own-check' | 'guard';
 }
 
 /**
@@ -139,8 +146,12 @@ export interface ReviewReason {
   readonly kind: ReviewKind;
   readonly detail: string;
   /**
-   * The name of a check that fails and has no baseline. Only the result of a check has it: records
-   * keep `kind` and `detail`.
+   * The name of a check that fails and has no baseline. Only the result of a check has it.
    */
   readonly failingNewCheck?: string;
+  /**
+   * @internal Set if the change is `incomplete` because it edits only comments. Only the result of
+   * screening and an attempt's `review` have it.
+   */
+  readonly isOnlyComments?: true;
 }

@@ -170,7 +170,8 @@ export class Metering {
 
     const detail = describeRefusal(agent, refusal);
     const waitsForReset = kind === 'usage-limit' && this.#pause(agent, refusal);
-    if (!waitsForReset) this.#stopping.stop(kind === 'login' ? 'login' : 'quota', detail, false);
+    if (kind === 'login') this.#stopping.stop('login', detail, false);
+    else if (!waitsForReset) this.#stopping.stopForQuota(agent, detail);
     return detail;
   }
 

@@ -107,7 +107,7 @@ export class RunSessions {
   }: work.Resume): void {
     if (this.#state.run === null) return;
 
-    const { only: _earlier, ...run } = this.#state.run;
+    const { only: _earlier, quotaAgent: _refused, ...run } = this.#state.run;
     const deadline = isNextShare === true ? run.deadline : this.#state.now + limits.wallTime;
     const sittings = run.sittings + 1;
     const hadEnded = !isActive(run);

@@ -84,6 +84,14 @@ export class Stopping {
     }
   }
 
+  /** Stops starting new work, because `agent` has no credit or has reached its usage limit. */
+  stopForQuota(agent: string, detail: string): void {
+    const run = this.#state.run;
+    if (run === null || !isActive(run) || run.phase === 'draining') return;
+    this.#state.putRun({ ...run, quotaAgent: agent });
+    this.stop('quota', detail, false);
+  }
+
   /**
    * Stops starting work for the agents in the halt scopes `held`. Agents that are already running
    * are stopped by the host, which enforces the halt.

@@ -13,7 +13,6 @@ import { matchesAny } from '../../workspace/io/repository/take.ts';
 import type { WorkTable, WorkTableOptions } from '../../activity-options.ts';
 import { TreeEditor } from '../../checks/io/index.ts';
 import { FILES_IN_RECORD } from '../../core/actor/bounds.ts';
-import { ONLY_COMMENTS } from '../../verdict/core/completion.ts';
 import { boundedReasons } from '../../verdict/core/review.ts';
 import { hasLabelledMarkers, leavesMarkers } from '../core/markers.ts';
 import { literalClaim } from '../core/merges.ts';
@@ -112,7 +111,7 @@ async function takeMerge(
       other: commit,
     }),
     violations: [...markers, ...taken.violations.filter(({ rule }) => rule !== 'empty-change')],
-    review: (taken.review ?? []).filter(({ detail }) => !detail.startsWith(ONLY_COMMENTS)),
+    review: (taken.review ?? []).filter(({ isOnlyComments }) => isOnlyComments !== true),
   };
 }
 

@@ -11,6 +11,7 @@ import { commitMessage } from '../../delivery/core/commit-message.ts';
 import type { RunView } from '../../types.ts';
 import { definitionHash, isCapability } from './card.ts';
 import { taskShares } from './credit.ts';
+import { inferSubject } from '../../../../migrations/features/runs/history/violation-subjects.ts';
 
 /** The history of one run. It is saved to a file when the run is deleted. */
 export interface RunHistory {
@@ -260,10 +261,10 @@ function repairedBy(
 ): Pick<Landing, 'repaired' | 'suspected'> {
   const rejected = attempts.findLast(({ outcome }) => outcome === 'refused');
   if (rejected === undefined || landed.filesTotal > landed.files.length) return {};
-  const isOwnCheck = ({ rule, detail }: work.Violation): boolean =>
-    rule === 'task-check-failed'
-      ? detail.startsWith('task check: ')
-      : rule === 'test-failed' && detail.endsWith(' (new)');
+  const isOwnCheck = (violation: work.Violation): boolean => {
+    const subject = violation.subject ?? inferSubject(violation);
+    return subject === 'own-check' || subject === 'new-test';
+  };
   const causes = rejected.violations.filter(({ rule }) => rule !== 'green-turned-red');
   const isUnchangedInLanded = ({ path, added, removed }: work.FileChange): boolean =>
     landed.files.some(

@@ -163,14 +163,14 @@ describe('reputation', () => {
 
   it('blames an earlier change only if rewriting it is all that made a later task pass its own checks', () => {
     const file = (path, removed = 1) => ({ path, added: 1, removed });
-    const author = (files, detail = 'npm test: a (new)') =>
+    const author = (files, detail = 'npm test: a (new)', subject = undefined) =>
       scored([
         taskOf('a', [{ agent: 'author', endedAt: T0, files: [file('lib')] }]),
         taskOf('b', [
           {
             ...failed,
             endedAt: T0 + 1,
-            violations: [{ rule: 'test-failed', detail }],
+            violations: [{ rule: 'test-failed', detail, subject }],
             files: [file('app')],
           },
           { endedAt: T0 + 2, files, filesTotal: files.length },
@@ -181,7 +181,9 @@ describe('reputation', () => {
       successes: 0,
       failures: 1,
     });
+    expect(author([file('app'), file('lib')], 'npm test: a...', 'new-test').repaired).toBe(1);
     for (const blameless of [
+      author([file('app'), file('lib')], 'npm test: a (new)', 'existing-test'),
       author([file('app'), file('lib')], 'npm test: a'),
       author([file('app', 2), file('lib')]),
       author([file('app'), file('lib', 0)]),

@@ -5,6 +5,7 @@
  */
 import type { work } from '../../contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
+import { inferSubject } from '../../../../migrations/features/runs/history/violation-subjects.ts';
 
 export interface Failure {
   /** The normalized message, which is equal for failures of the same kind. */
@@ -45,9 +46,9 @@ export function classifyFailures({
   if (outcome !== 'refused' || violations.some(({ rule }) => rule === 'secret')) return [];
   const relevant = violations.filter(({ rule }) => !IGNORED.has(rule));
   const specific = relevant.filter(
-    ({ rule, detail }) =>
-      !UNSPECIFIC.has(rule) &&
-      !/ more tests fail$| failing tests rose from \d+ to \d+$/.test(detail),
+    (violation) =>
+      !UNSPECIFIC.has(violation.rule) &&
+      (violation.subject ?? inferSubject(violation)) !== 'test-count',
   );
   const messages =
     specific.length > 0 || relevant.length === 0

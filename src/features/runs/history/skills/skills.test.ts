@@ -59,6 +59,17 @@ describe('grouping check failures by kind', () => {
     expect(kindsOf([red, { rule: 'secret', detail: 'a' }], output)).toEqual([]);
     expect(kindsOf([red])).toEqual([]);
   });
+
+  it.each([
+    [{ detail: 'npm test: worse', subject: 'test-count' }, 'Error: no route'],
+    [{ detail: 'npm test: the number of failing tests rose from 1 to 2' }, 'Error: no route'],
+    [
+      { detail: 'stops if more tests fail', subject: 'new-test' },
+      'test-failed: stops if more tests fail',
+    ],
+  ])('reads the output if only the count of failing tests is known: %j', (violation, kind) => {
+    expect(kindsOf([{ rule: 'test-failed', ...violation }], 'Error: no route')).toEqual([kind]);
+  });
 });
 
 describe('redaction', () => {

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { work } from '../../contracts/index.ts';
 import { admissionReasons } from './screening/admissions.ts';
 import { completionEvidence } from './completion.ts';
-import { allReviewReasons } from './review.ts';
+import { allReviewReasons, boundedReasons } from './review.ts';
 
 const attempt = (more: Partial<work.AttemptRecord>) => more as work.AttemptRecord;
 const found = { verifiedBy: ['npm test: adds'] };
@@ -19,12 +19,15 @@ it('does not label a change verified if it special-cases a test or leaves a test
   ).toEqual({ verifiedBy: [] });
 });
 
-it('does not hold a comment-only change for review if a check verifies it', () => {
-  const comments = attempt({ review: [{ kind: 'incomplete', detail: 'only comments changed' }] });
-  expect(allReviewReasons(comments, found)).toEqual([]);
-  expect(completionEvidence(comments, found)).toEqual(found);
-  expect(allReviewReasons(comments, {})).toHaveLength(1);
-});
+it.each([{ detail: 'no code', isOnlyComments: true }, { detail: 'only comments changed' }])(
+  'does not hold a comment-only change for review if a check verifies it: %j',
+  (reason) => {
+    const comments = attempt({ review: boundedReasons([{ kind: 'incomplete', ...reason }]) });
+    expect(allReviewReasons(comments, found)).toEqual([]);
+    expect(completionEvidence(comments, found)).toEqual(found);
+    expect(allReviewReasons(comments, {})).toEqual([{ kind: 'incomplete', detail: reason.detail }]);
+  },
+);
 
 it('holds a change whose agent gave up, even if a test verifies a part of it', () => {
   const review = admissionReasons('I was unable to finish this.');

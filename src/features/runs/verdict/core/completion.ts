@@ -5,7 +5,10 @@
 import type { work } from '../../contracts/index.ts';
 import { evidenceLabel } from './evidence-label.ts';
 import { untestedRequirements } from './requirements.ts';
-import { unstoredLabel } from '../../../../migrations/features/runs/verdict/core/stored-evidence.ts';
+import {
+  saysOnlyComments,
+  unstoredLabel,
+} from '../../../../migrations/features/runs/verdict/core/stored-evidence.ts';
 
 export interface Completion {
   /** Tests or checks that failed before the change and pass with it. */
@@ -14,9 +17,6 @@ export interface Completion {
   readonly newTests?: readonly string[];
   readonly evidence?: work.Evidence;
 }
-
-/** The prefix of the review reason for a change that edits only comments. */
-export const ONLY_COMMENTS = 'only comments changed';
 
 /**
  * Kinds of review reason that suggest that the tests pass although the work is not done. Such a
@@ -156,13 +156,7 @@ export function missingReproduction(author: string, why: string): work.Reproduct
  * Whether the checks refute a review reason from screening. A comment-only change is not incomplete
  * if it makes a failing check pass.
  */
-export function isDisproved(
-  { kind, detail }: work.ReviewReason,
-  found: work.LandingEntry['found'],
-): boolean {
-  return (
-    kind === 'incomplete' &&
-    detail.startsWith(ONLY_COMMENTS) &&
-    (found?.verifiedBy?.length ?? 0) > 0
-  );
+export function isDisproved(reason: work.ReviewReason, found: work.LandingEntry['found']): boolean {
+  const isOnlyComments = reason.isOnlyComments ?? saysOnlyComments(reason);
+  return isOnlyComments && (found?.verifiedBy?.length ?? 0) > 0;
 }

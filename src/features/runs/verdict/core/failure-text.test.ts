@@ -26,7 +26,7 @@ describe('the feedback to an agent about its rejected change', () => {
       violations: [failed, { rule: 'outside-claim', detail: 'docs/a.md' }],
       verdicts: [
         verdict({ tail: 'not ok 1 - parses an empty file\n# fail 1' }),
-        verdict({ check: 'npm run lint', tail: 'was red before' }),
+        verdict({ check: 'npm run lint', status: 'green', tail: 'no problems' }),
       ],
       edits: { kept: true, files: ['src/a.ts', 'docs/a.md'] },
     });
@@ -80,14 +80,6 @@ describe('the feedback to an agent about its rejected change', () => {
     const tail = '\u001b[31mFAIL\u001b[0m a\r\n````\nb\u0000\u0007';
     const text = failureText({ violations: [failed], verdicts: [verdict({ tail })] });
     expect(text).toContain('`````\nFAIL a\n````\nb\n`````');
-  });
-
-  it('leaves out output that has nothing to do with the refusal', () => {
-    const text = failureText({
-      violations: [{ rule: 'lock-file', detail: 'yarn.lock' }],
-      verdicts: [verdict({ tail: 'old trouble' })],
-    });
-    expect(text).not.toContain('old trouble');
   });
 
   it('stays within 16 KiB and never throws, whatever is in it', () => {

@@ -2,14 +2,14 @@
  * Builds the feedback that an agent gets for a retry: which rules its change broke, what happened
  * to its edits, and the output of the checks that rejected it. The text is bounded. Long output is
  * reduced to the first failures, which usually show the cause, and the last lines, which have the
- * summary. Checks that the change did not break are left out.
+ * summary.
  */
 import { fromUtf8, utf8 } from '../../../../core/kernel/index.ts';
 import type { work } from '../../contracts/index.ts';
 
 export interface FailureInput {
   readonly violations: readonly work.Violation[];
-  /** The check results for the rejected change. */
+  /** The results of the checks that rejected the change. Those that fail have their output shown. */
   readonly verdicts?: readonly work.CheckVerdict[];
   /**
    * The full output of each check, by name. For a check that is missing here, the end of its output
@@ -90,7 +90,7 @@ export function failureText(input: FailureInput): string {
   let text = truncateBytes(parts.join('\n\n'), FAILURE_MAX - 512, 'start');
 
   const rejectingVerdicts = verdicts
-    .filter((verdict) => verdict.status !== 'green' && hasViolationFor(verdict.check, violations))
+    .filter((verdict) => verdict.status !== 'green')
     .slice(0, CHECKS_SHOWN);
   for (const [index, verdict] of rejectingVerdicts.entries()) {
     // The checks share the remaining space equally. Space that one check does not use goes to the
@@ -148,14 +148,6 @@ function formatFileList(files: readonly string[]): string {
   const shown = files.slice(0, FILES_SHOWN).map((file) => oneLine(file));
   const more = files.length > shown.length ? ` and ${files.length - shown.length} more` : '';
   return shown.join(', ') + more;
-}
-
-/**
- * Whether a violation is about this check. The detail of such a violation starts with the check's
- * name.
- */
-function hasViolationFor(check: string, violations: readonly work.Violation[]): boolean {
-  return violations.some((violation) => violation.detail.startsWith(check));
 }
 
 // Matches a line that reports a failure. It is deliberately narrow, because passing runs print

@@ -25,6 +25,20 @@ const rules = (violations: readonly work.Violation[]): string[] => [
 ];
 const red = verdict({ status: 'red' });
 
+it('records whether an existing test, a new test or the count of tests failed', () => {
+  const subjects = (before, after) =>
+    findRegressions([{ ...red, ...before }], [{ ...red, ...after }], []).map(
+      ({ subject }) => subject,
+    );
+  const tests = { 'opens (new)': 'fail', closes: 'fail' };
+  expect(subjects({ tests: { 'opens (new)': 'pass' } }, { tests }).toSorted()).toEqual([
+    'existing-test',
+    'new-test',
+  ]);
+  const counts = (failed) => ({ counts: { passed: 1, failed, skipped: 0 } });
+  expect(subjects(counts(1), counts(2))).toEqual(['test-count']);
+});
+
 describe('judging by test counts when the runner gives no names', () => {
   const counted = (passed: number, failed: number, skipped: number): work.CheckVerdict =>
     verdict({ counts: { passed, failed, skipped }, status: failed > 0 ? 'red' : 'green' });
@@ -273,7 +287,11 @@ describe('judging a change against the baseline', () => {
       [],
     );
     expect(found).toHaveLength(64);
-    expect(found[0]).toEqual({ rule: 'test-failed', detail: 'npm test: t0' });
+    expect(found[0]).toEqual({
+      rule: 'test-failed',
+      detail: 'npm test: t0',
+      subject: 'existing-test',
+    });
     expect(found.at(-1)!.detail).toBe('npm test: t63 (and 436 more)');
   });
 

@@ -151,13 +151,14 @@ function compareTests(
       continue;
     }
     // `was` is null for a new test, whose failure counts only if the check as a whole fails.
+    if (was === null && after.status === 'green') continue;
+
     if (was !== null) {
-      violations.add('test-failed', `${check}: ${is.name}`);
-    } else if (after.status !== 'green') {
-      violations.add(
-        'test-failed',
-        `${check}: ${is.name} (${unreached.has(is.name) ? 'not reached before' : 'new'})`,
-      );
+      violations.add('test-failed', `${check}: ${is.name}`, 'existing-test');
+    } else if (unreached.has(is.name)) {
+      violations.add('test-failed', `${check}: ${is.name} (not reached before)`, 'existing-test');
+    } else {
+      violations.add('test-failed', `${check}: ${is.name} (new)`, 'new-test');
     }
   }
 }
@@ -178,6 +179,7 @@ function compareCounts(
     violations.add(
       'test-failed',
       `${before.check}: the number of failing tests rose from ${was.failed} to ${is.failed}`,
+      'test-count',
     );
   }
 }

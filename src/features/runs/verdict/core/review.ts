@@ -92,10 +92,9 @@ export function allReviewReasons(
   attempt: Reviewed,
   found: work.LandingEntry['found'],
 ): readonly work.ReviewReason[] {
-  const all = [
-    ...(attempt.review ?? []).filter((reason) => !isDisproved(reason, found)),
-    ...(found?.review ?? []),
-  ];
+  const standing = (attempt.review ?? []).filter((reason) => !isDisproved(reason, found));
+  // The reasons are reported from here on, and a report has only these fields.
+  const all = [...standing.map(({ kind, detail }) => ({ kind, detail })), ...(found?.review ?? [])];
   return all.filter((reason, at) => all.findIndex((other) => isSame(reason, other)) === at);
 }
 
@@ -160,10 +159,10 @@ export function boundedReasons(
     const same = rest.filter((reason) => reason.kind === kind);
     return { kind, detail: `and ${same.length} more (${hashOfRecords(same).slice(0, 12)})` };
   });
-  const listed = reasons.slice(0, REASONS_MAX).map(({ kind, detail }) => ({
-    kind,
-    detail: truncate(detail, DETAIL_MAX, '...'),
-  }));
+  const listed = reasons.slice(0, REASONS_MAX).map(({ kind, detail, isOnlyComments }) => {
+    const reason = { kind, detail: truncate(detail, DETAIL_MAX, '...') };
+    return isOnlyComments === undefined ? reason : { ...reason, isOnlyComments };
+  });
   return [...listed, ...summaries];
 }
 

@@ -13,9 +13,10 @@ export class Violations {
   readonly list: work.Violation[] = [];
   #more = 0;
 
-  add(rule: work.Violation['rule'], detail: string): void {
+  add(rule: work.Violation['rule'], detail: string, subject?: work.Violation['subject']): void {
     if (this.list.length < VIOLATIONS_MAX) {
-      this.list.push({ rule, detail: truncate(detail, DETAIL_MAX, '...') });
+      const violation = { rule, detail: truncate(detail, DETAIL_MAX, '...') };
+      this.list.push(subject === undefined ? violation : { ...violation, subject });
     } else {
       this.#more++;
     }

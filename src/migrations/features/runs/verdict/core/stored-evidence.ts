@@ -36,3 +36,8 @@ export function unobservedMigrationLines(
     ? [`${names}: \`${check}\` passed${database === undefined ? '' : ` on an empty ${database}`}`]
     : [];
 }
+
+/** Releases up to 0.7.0 stored no `isOnlyComments`. */
+export function saysOnlyComments({ kind, detail }: work.ReviewReason): boolean {
+  return kind === 'incomplete' && detail.startsWith('only comments changed');
+}
