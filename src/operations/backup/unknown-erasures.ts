@@ -1,6 +1,8 @@
 /**
- * Finds the fleets of a backup whose later erasures and revocations the replaced state directory
- * does not know, and makes them wait.
+ * Keeps a restore from bringing back users who were erased, or members who were revoked, after the
+ * backup. Normally the state directory that is replaced has a record of them, and the restore
+ * carries it over (`carry-over.ts`). Without that record, as on a new machine, the fleet is marked,
+ * and does not work until `skein forget --apply` or `--none` is run.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,8 +17,8 @@ import { readEntryRange } from '../../runtime/embedded/store/ledger/entries.ts';
 import { EmptyStoreError, queryStore } from '../../runtime/embedded/store/reading.ts';
 
 /**
- * Marks those fleets in the staging directory, unless they have neither end users nor remote
- * members. Returns their names.
+ * Marks the restored fleets in `staging` whose erasures the state directory `home` does not know,
+ * unless they have neither end users nor remote members. Returns their names.
  */
 export async function holdUnknownErasures(
   home: string,
@@ -26,8 +28,10 @@ export async function holdUnknownErasures(
   const held: string[] = [];
   for (const fleet of fleets) {
     const restored = partitionDirectory(staging, fleet, 0);
+    // A local fleet that still has the mark of an earlier restore lacks the record too.
     const isKnown =
-      !isAwaitingErasures(home, fleet) && isSameFleet(partitionDirectory(home, fleet, 0), restored);
+      !isAwaitingErasures(home, fleet) &&
+      isPresumedSameFleet(partitionDirectory(home, fleet, 0), restored);
     if (isKnown || !(hasUsers(restored) || (await hasRemoteMembers(restored)))) continue;
     awaitErasures(staging, fleet);
     held.push(fleet);
@@ -36,22 +40,23 @@ export async function holdUnknownErasures(
 }
 
 /**
- * A fleet that was started empty on a new machine has the same name, but its ledger begins with
- * another entry.
+ * Whether `local` is the fleet that was backed up, so that its record of erasures can be trusted. A
+ * fleet that was started empty on a new machine has the same name, but its ledger begins with
+ * another entry. A pruned or damaged ledger cannot be compared, and is presumed to be the same.
  */
-function isSameFleet(local: string, restored: string): boolean {
+function isPresumedSameFleet(local: string, restored: string): boolean {
   if (!existsSync(join(local, 'store.db'))) return false;
   const [original] = readEntryRange(join(restored, 'store.db'), 0, 1).entries;
   try {
     const { length, entries } = readEntryRange(join(local, 'store.db'), 0, 1);
     const [first] = entries;
-    // A ledger whose start is pruned is no new one.
+    // A ledger that has been pruned is not that of a new fleet.
     if (first === undefined) return length > 0;
     return original !== undefined && Buffer.compare(first.leaf, original.leaf) === 0;
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    // Damage is the usual reason for a restore, and leaves the list of erasures beside the store
-    // intact.
+    // A damaged store counts as the same fleet: damage is the usual reason for a restore, and the
+    // list of erasures is a separate file. A store without tables is a new one.
     return !(error instanceof EmptyStoreError);
   }
 }

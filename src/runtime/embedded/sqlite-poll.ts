@@ -18,35 +18,46 @@ const ACTIVE_MS = 2_000;
  * that of `path` are watched too. Does not keep the process alive. Returns a function that cancels.
  */
 export function pollSqliteFile(path: string, ms: number, poll: () => boolean): () => void {
-  const clear = clearInterval; // tests with fake timers replace it
+  // The states, starting with the first:
+  // 1. Active and unwatched: polls every `ms`. After `ACTIVE_MS` without a change, go to 2.
+  // 2. Active and watched: the same, with `watchers`. After `ACTIVE_MS` without a change, go to 3.
+  // 3. Quiet: polls every `QUIET_POLL_MS`. A change or a file event leads to 2.
+  // A watch that fails leads back to 1. Cancelling sets `isStopped`, which is final.
+  const clearTimer = clearInterval; // tests with fake timers replace it
   const watchers: FSWatcher[] = [];
-  let timer: NodeJS.Timeout | null = null;
+  let activeTimer: NodeJS.Timeout | null = null;
   let stopQuietPolls: (() => void) | null = null;
-  let pollsLeft = 0;
+  let pollsLeft = 0; // until the active phase ends
   let isStopped = false;
 
   const unwatch = (): void => watchers.splice(0).forEach((watcher) => watcher.close());
   const stopTimers = (): void => {
-    if (timer !== null) clear(timer);
+    if (activeTimer !== null) clearTimer(activeTimer);
     stopQuietPolls?.();
-    timer = null;
+    activeTimer = null;
     stopQuietPolls = null;
   };
+
+  /** Starts an active phase, or restarts the countdown of the current one. */
   const activate = (): void => {
     pollsLeft = ACTIVE_MS / ms;
-    if (timer !== null || isStopped) return;
+    if (activeTimer !== null || isStopped) return;
     stopTimers();
-    timer = setInterval(pollActively, ms).unref();
+    activeTimer = setInterval(pollActively, ms).unref();
   };
+
+  /** One poll of an active phase. The last one moves on to the next state. */
   const pollActively = (): void => {
     if (poll()) return activate();
     if (isStopped || --pollsLeft > 0) return;
+
     // Watching starts only now, so that a short command needs no watch. Another active phase covers
     // a commit that is under way.
     if (watchers.length === 0) return (startWatching(), activate());
     stopTimers();
     stopQuietPolls = sharedInterval(QUIET_POLL_MS, () => void (poll() && activate()));
   };
+
   const startWatching = (): void => {
     const onEvent = (_: string, name: string | null): void =>
       void ((name?.startsWith(basename(path)) ?? true) && activate());

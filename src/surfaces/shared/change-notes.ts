@@ -19,17 +19,23 @@ export const PENDING_TESTS_NOTE =
   'the reproduction has not run yet; after an approval, it is committed with the change if it passes';
 
 /**
- * Returns one line for each note. `shown` are the flags that the caller already lists as reasons
- * for review, and they are left out.
+ * Returns one line for each note, except for what the caller shows elsewhere:
+ * - the flags in `listedReasons`, which it lists as reasons for review;
+ * - a note on a check that was not compared, if the task's `completion` text includes it;
+ * - the agent's explanation of a resolution, if a reason for review quotes it.
  */
-export function changeNotes(task: Task, shown: Task['flagged'] = task.needsReview): string[] {
+export function changeNotes(
+  task: Task,
+  listedReasons: Task['flagged'] = task.needsReview,
+): string[] {
   const { flagged = [], regenerated } = task;
   const notes = flagged
     .filter(
       ({ kind, detail }) =>
-        !(shown ?? []).some((other) => other.kind === kind && other.detail === detail),
+        !(listedReasons ?? []).some((other) => other.kind === kind && other.detail === detail),
     )
     .map(({ kind, detail }) => `${kind}: ${detail}`);
+
   // A check that passed has a cause only if it ran twice or could not verify the change.
   notes.push(
     ...task.verdicts.flatMap(({ status, cause }) =>
@@ -41,12 +47,13 @@ export function changeNotes(task: Task, shown: Task['flagged'] = task.needsRevie
     ...conflictNotes(task),
   );
   notes.push(...skipNotes(task.verdicts), ...describeLeftOut(task.leftOut));
+
   return regenerated === undefined
     ? notes
     : [...notes, `regenerated: ${formatList(regenerated.files, regenerated.filesTotal)}`];
 }
 
-/** One line for each conflict of the task, with what became of it. */
+/** One line for each conflict of the task, with what became of it. Equal lines appear once. */
 export function conflictNotes({ attempts, combined = [], needsReview = [] }: Task): string[] {
   const notes = attempts
     .filter(({ outcome }) => outcome === 'conflict')
@@ -60,13 +67,15 @@ export function conflictNotes({ attempts, combined = [], needsReview = [] }: Tas
         (passed === undefined ? '' : `; resolved by ${passed.agent} in attempt ${passed.fence}`)
       );
     });
+
+  // If a resolution may have lost work, a reason for review already ends with the explanation.
   const explanation = attempts.at(-1)?.explanation?.replaceAll(/\s+/g, ' ');
-  const isShown =
+  const omitsExplanation =
     explanation === undefined || needsReview.some(({ detail }) => detail.endsWith(explanation));
   return [
     ...new Set(notes),
     ...accountedHunks(attempts).map(describeAccounted),
-    ...(isShown ? [] : [`on the resolution, its agent says: ${explanation}`]),
+    ...(omitsExplanation ? [] : [`on the resolution, its agent says: ${explanation}`]),
     ...combinedNotes(combined),
   ];
 }
@@ -74,9 +83,10 @@ export function conflictNotes({ attempts, combined = [], needsReview = [] }: Tas
 /** For example `conflict with parser in CHANGELOG.md`. */
 export function conflictText({ conflict }: Pick<work.AttemptRecord, 'conflict'>): string {
   const { files = [], filesTotal = 0, with: others = [] } = conflict ?? {};
-  const unmarked =
+  // A conflict with other tasks but in no file means that the changes merge, and fail together.
+  const failedChecksClause =
     conflict === undefined || others.length === 0 ? '' : ', with which it fails the checks';
-  const place = files.length === 0 ? unmarked : ` in ${formatList(files, filesTotal)}`;
+  const place = files.length === 0 ? failedChecksClause : ` in ${formatList(files, filesTotal)}`;
   return `conflict with ${others.length === 0 ? 'another change' : formatList(others)}${place}`;
 }
 

@@ -20,8 +20,8 @@ export interface MeshTextOptions extends Pick<GatherOptions, 'priority' | 'appro
   /** Only members with all of these labels. */
   readonly labels?: Readonly<Record<string, string>>;
   /**
-   * Only members whose label `capability` has this value, that offer or act on a contract of this
-   * name or type, and the agent of this name.
+   * Only members that have this capability: as the value of their label `capability`, as the name
+   * or type of a contract that they offer or act on, or as their name if they are an agent.
    */
   readonly capability?: string;
   /**

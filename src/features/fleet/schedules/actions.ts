@@ -2,6 +2,10 @@
  * Pauses, resumes and deletes schedules. An action replaces the schedule's state directly, and is
  * no message. So it takes effect during a halt, at a full queue and in a stopped fleet, and before
  * any tick that is waiting to be sent.
+ *
+ * There are two kinds of schedule, and a different system agent keeps the state of each:
+ * - A defined schedule is in the fleet's code: `TIMETABLE_AGENT` (`skein-schedule`).
+ * - A stored schedule was set at run time: `SCHEDULES_AGENT` (`skein-stored-schedules`).
  */
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/index.ts';
@@ -27,11 +31,9 @@ export interface ActionRequest extends ScheduleAddress {
   readonly by: string;
 }
 
-/**
- * An action on one state: that of a schedule in the fleet's definition, or of one that was set at
- * run time.
- */
+/** An action on the state of one kind of schedule. */
 export interface StateAction extends ActionRequest {
+  /** True for a defined schedule, and false for a stored one. */
   readonly isDefined: boolean;
 }
 
@@ -45,7 +47,10 @@ export async function actOnSchedule(
   perform: (action: StateAction) => Promise<boolean>,
 ): Promise<boolean> {
   const { name, user, action } = request;
-  // One that was set before the code defined its name exists beside the defined one.
+
+  // A name can have both kinds: a schedule is set at run time, and a later deployment defines one
+  // with the same name. So act on the stored one first, and then on the defined one, if there is
+  // one. A defined schedule never belongs to a user, and cannot be deleted.
   const wasStored = await perform({ ...request, isDefined: false });
   if (user !== undefined || !defined.some((schedule) => schedule.name === name)) return wasStored;
 
@@ -80,7 +85,8 @@ export function performAction(states: StateAccess, request: StateAction): Promis
     ...actionTarget(request),
     ...owner,
     entry: { kind: 'decision', body: { schedule: name, done: DONE[action], by, ...owner } },
-    // A defined schedule has no state until its first report is handled.
+    // A defined schedule has no state until its timer first reports the time. A pause before then
+    // must create the state.
     update: (state) =>
       afterAction(
         state ?? (isDefined && action === 'pause' ? NEW_TIMETABLE : null),

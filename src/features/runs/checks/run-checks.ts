@@ -1,6 +1,9 @@
 /**
  * Assembles the activities `work.baseline` and `work.check`, which run the checks on this machine
  * and apply the landing rule.
+ *
+ * The option `singleCheck` is set only by `skein check`, which checks one change outside a run. The
+ * baseline is then taken on demand, progress goes to that command, and no pictures are compared.
  */
 import type { work } from '../contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../runtime/embedded/index.ts';
@@ -85,6 +88,9 @@ export function runChecks({
             io,
           ),
     check: async (given, io) => {
+      // A follow-up continues earlier work on its task, and `base` is where that work began. It is
+      // null for other changes. If all commits since then are the task's own (`isShared` is false),
+      // the whole task is measured. Otherwise that would include the work of other tasks.
       const base = await findTaskBase(places, given, io);
       const payload =
         base?.isShared === false
@@ -93,7 +99,10 @@ export function runChecks({
 
       const checker = checks(payload.repository);
       const { evidence } = payload;
-      let code: Promise<ChangedCode> | undefined;
+      // `checkActivity` calls `probe` before the checks run, and `examine` after they pass. So
+      // `probe` starts to read the change, and `examine` reuses the result. If no evidence is
+      // wanted, this stays undefined and `examine` must not ask for it.
+      let changedCode: Promise<ChangedCode> | undefined;
       const rules: CheckRules = {
         judge: findRegressions,
         failureText: failure,
@@ -101,15 +110,15 @@ export function runChecks({
         // the error.
         async probe(specs) {
           if (evidence === undefined || evidence.depth === 'off') return undefined;
-          code = readChangedCode(places, payload, evidence.parent, specs, io);
-          return (await code.catch(() => undefined))?.probe;
+          changedCode = readChangedCode(places, payload, evidence.parent, specs, io);
+          return (await changedCode.catch(() => undefined))?.probe;
         },
         examine: (accepted, onProgress) =>
           examineChange(
-            new TrialRuns(checker, accepted, () => code!, io),
+            new TrialRuns(checker, accepted, () => changedCode!, io),
             base,
             onProgress,
-            singleCheck === undefined,
+            singleCheck === undefined, // whether to compare pictures
           ),
         onBase: singleCheck?.onBase,
         onProgress: singleCheck?.onProgress,

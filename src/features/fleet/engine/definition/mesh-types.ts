@@ -3,6 +3,13 @@
  * `FleetMesh`. In an action, many members (acting agents) prepare, and then commit together at a
  * target time if a quorum is prepared. A cascade is a series of actions, and a gather collects
  * answers from many agents.
+ *
+ * - A sector is all the members on one node, such as `sector/node1`.
+ * - A cluster is a group of up to 30 members of a sector, such as `cluster/node1/4`. Its lead is
+ *   the member with the fewest recent faults.
+ * - A "cluster of nodes" is something else: a fleet that runs on several nodes.
+ * - A member is enrolled once it has joined with a token. The mesh then knows of it even while it
+ *   is not connected, and reports it as `away`.
  */
 import type { GatherOptions } from '../../../../platform/gather-types.ts';
 
@@ -10,7 +17,7 @@ import type { GatherOptions } from '../../../../platform/gather-types.ts';
 export interface MemberSelector {
   /**
    * Only the members with these names. The name of an agent selects all its instances. `act` also
-   * accepts the names of sectors and clusters.
+   * accepts the name of a sector (the members on one node) or a cluster (a group within a sector).
    */
   readonly members?: readonly string[];
   /** Only members with all of these labels. A member has its own labels and those of its node. */
@@ -37,14 +44,14 @@ export interface ActOptions extends MemberSelector {
    */
   readonly transitMax?: number;
   /**
-   * How heavy the payload is, from 0 to 10,000. Each unit is expected to add half of a member's
-   * prepare time for weight 0, until measurements show less. Default: the payload's size in KiB,
-   * whose effect is only learned from measurements.
+   * How much work the payload causes in `prepare`, from 0 to 10,000. A member's predicted prepare
+   * time is multiplied by 1 + weight / 2, until measurements show a smaller effect. Default: the
+   * payload's size in KiB, which counts only once measurements show that it matters.
    */
   readonly weight?: number;
   /**
    * Counts every selected enrolled member as invited, so that the action aborts if one is away or
-   * quarantined. Default: false.
+   * quarantined. A member is enrolled once it has joined with a token. Default: false.
    */
   readonly requireAll?: boolean;
   /**
@@ -127,7 +134,7 @@ export interface ActResult {
   readonly unreachable: readonly string[];
   /**
    * The selected enrolled members that were not connected, ordered by name. Absent if they were not
-   * recorded, as for a `local` action in a cluster.
+   * recorded, as for a `local` action in a cluster of nodes.
    */
   readonly away?: readonly string[];
   /** With `keep`, whether the action became the current value. */
@@ -199,7 +206,8 @@ export interface CascadeOptions extends Omit<ActOptions, 'at' | 'local' | 'outco
   /**
    * The order of the phases. Default: `wave`.
    * - `wave`: first one cluster lead of each sector, then the other leads, then all other members.
-   *   It stops at a phase that misses its quorum.
+   *   It stops at a phase that misses its quorum. A cluster's lead is its member with the fewest
+   *   recent faults.
    * - `parallel`: all members at once.
    * - `priority-first`: one phase for each impedance class (members that need a similar lead time).
    *   It continues after a missed quorum.
@@ -261,8 +269,8 @@ export interface HandlerDelegateOptions extends Pick<GatherOptions, 'priority' |
   /** Only members with all of these labels. */
   readonly labels?: Readonly<Record<string, string>>;
   /**
-   * Only members whose label `capability` has this value, that offer or act on a contract of this
-   * name or type, and the agent of this name.
+   * Only members that have this capability: as the value of their label `capability`, as the name
+   * or type of a contract that they offer or act on, or as their name if they are an agent.
    */
   readonly capability?: string;
   /**

@@ -24,7 +24,10 @@ import { decodeValue, encodeValue } from './values.ts';
 
 const ATTEMPTS_MAX = 200;
 
-/** The states of one partition. `replace` may do nothing; see `state-replacement.ts`. */
+/**
+ * The states of one partition. `replace` is a compare-and-swap that does not report its outcome. It
+ * does nothing if the state has changed or a handler is using it; see `state-replacement.ts`.
+ */
 export interface StateAccess {
   readonly blobs: Blobs;
   /** Returns only what is durable. */
@@ -36,12 +39,19 @@ export interface StateUpdate<State> extends Pick<StateReplacement, 'agent' | 'us
   /** The ordering key. */
   readonly key: string;
   /**
-   * Returns the new state, or its argument once that is as it should be. Null stands for no state.
+   * Returns the new state. Null stands for no state. It is called again on the state that was
+   * stored, and must return that same object, not a copy, once nothing is left to change.
    */
   readonly update: (state: State | null) => State | null;
 }
 
-/** Resolves once the update is durable, with whether there was a state before. */
+/**
+ * Resolves once the update is durable, with whether there was a state before.
+ *
+ * Only a new read shows whether `replace` took effect. So this reads, updates and replaces in a
+ * loop, and has succeeded when `update` returns its argument. Even without contention, a change
+ * takes two rounds: one to write it, and one to see it.
+ */
 export async function updateState<State>(
   access: StateAccess,
   { key, update, ...request }: StateUpdate<State>,
@@ -65,7 +75,7 @@ export async function updateState<State>(
       version: stateVersion(parts),
       change,
     });
-    await sleep(attempt);
+    await sleep(attempt); // backs off by one more millisecond in each round
   }
   throw new SkeinError(
     'timeout',

@@ -31,6 +31,9 @@ export async function nearest(
   if (!distances.has(file)) distances.set(file, distanceExpression(file));
   const distance = await distances.get(file)!;
   const readable = JSON.stringify(scopes);
+
+  // The closest accepted memories so far, closest first, at most `limit`. The cosine distance is
+  // 1 - similarity, so a memory at a distance of 1 or more is no hit.
   let best: (readonly [id: string, distance: number])[] = [];
   for (let after = 0; ;) {
     const pageEndSql = `SELECT max(n) AS last FROM (SELECT n FROM main.vector WHERE n > ? ORDER BY n LIMIT ${PAGE_VECTORS})`;
@@ -41,6 +44,9 @@ export async function nearest(
         similarity: Math.min(1, 1 - cosineDistance),
       }));
     }
+
+    // The last parameter is the cutoff. Once `best` is full, only a chunk that is closer than its
+    // last entry can change it, so SQLite need not return the others.
     const rows = file.all(
       `SELECT id, ${distance} AS distance FROM ${file.plainTable(last)}
        WHERE n > ? AND n <= ? AND scope IN (SELECT value FROM json_each(?)) AND distance < ?`,
@@ -50,16 +56,22 @@ export async function nearest(
       readable,
       best[limit - 1]?.[1] ?? 1,
     );
+
+    // Merge the page into `best`. A memory's chunks may be on several pages: keep its closest.
     const closest = new Map(best);
     for (const row of rows) {
       const id = row['id'] as string;
       closest.set(id, Math.min(closest.get(id) ?? 1, row['distance'] as number));
     }
-    const accepted = new Set(best.map(([id]) => id));
+
+    // Refill `best`, closest first. `accepts` is asked only about newcomers, and only until `best`
+    // is full.
+    const alreadyAccepted = new Set(best.map(([id]) => id));
     best = [];
     for (const hit of [...closest].toSorted((a, b) => a[1] - b[1])) {
-      if ((accepted.has(hit[0]) || accepts(hit[0])) && best.push(hit) === limit) break;
+      if ((alreadyAccepted.has(hit[0]) || accepts(hit[0])) && best.push(hit) === limit) break;
     }
+
     after = last;
     await setImmediate();
   }

@@ -5,6 +5,20 @@
  * it, but never excuse it, because a test may fail only together with the others. So if they pass
  * alone, the whole check runs again. No other check runs meanwhile, because the failure may have
  * come from a collision or from load.
+ *
+ * `CheckRuns.start` runs each check once, and then repeats:
+ * 1. failures that another Skein run cached, or that may have come from a collision;
+ * 2. new failures under coverage, this time without it.
+ *
+ * `settle` then repeats:
+ * 3. checks that skipped more tests under coverage than before the change;
+ * 4. failures that count against the change and may be flaky, up to `RETRIES_MAX` times;
+ * 5. checks in which an unstable test has not passed yet, up to `UNSTABLE_RUNS_MAX` executions.
+ *
+ * These fields of a verdict steer that:
+ * - `cached`: it comes from the cache, and its `origin` names the Skein run that stored it.
+ * - `isInstrumented`: the command was changed to record coverage, which can itself cause a failure.
+ * - `confirmed`: the failure has recurred, so step 4 does not repeat it again.
  */
 import type { work } from '../../contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -31,7 +45,10 @@ export interface RetryRules {
   readonly findOldFlakes?: (verdict: Verdict) => Promise<readonly string[]>;
 }
 
-/** Without `before`, failures are what the caller is looking for. */
+/**
+ * `before` is given when a change is compared with earlier verdicts. Without it, failures are
+ * expected, as when new tests run on the old code.
+ */
 type StartRequest = Request & Pick<RetryRules, 'before'>;
 
 type Selector = (verdict: Verdict, spec: work.CheckSpec, runs: Readonly<Runs>) => boolean;
@@ -107,8 +124,8 @@ export class CheckRuns {
     request: StartRequest,
     io: ActivityIo,
   ): Promise<CheckRuns> {
-    // Every verified change has expected failures, so a queue would run one check at a time if they
-    // too were repeated alone.
+    // Reruns have the machine to themselves, except those of expected failures in isolated checks.
+    // Every verified change has such failures, so a queue would otherwise run one check at a time.
     const serial =
       request.serial || request.before !== undefined || !areChecksIsolated(target.sandbox);
     const first = await checks.measure(target, request, io);
@@ -120,7 +137,7 @@ export class CheckRuns {
       !hasOnlyKnownFailures(verdict, request.before?.(verdict.check));
     await runs.#repeat(
       runs.#select(
-        (verdict) => isInstrumented(verdict) && verdict.status !== 'green' && isNew(verdict),
+        (verdict) => isFreshCoverageRun(verdict) && verdict.status !== 'green' && isNew(verdict),
       ),
     );
     return runs;
@@ -143,7 +160,7 @@ export class CheckRuns {
       neverPassed(runs, baseline(runs[0]), unstable);
     // Some tests skip themselves under coverage.
     const hasOnlyCoverage = ({ check }: Verdict): boolean =>
-      isInstrumented(this.#runsOf(check)[0]) && !this.#repeated.has(check);
+      isFreshCoverageRun(this.#runsOf(check)[0]) && !this.#repeated.has(check);
     await this.#repeatWhole(
       this.#select((verdict) => hasOnlyCoverage(verdict) && skipsMore(verdict, baseline(verdict))),
     );
@@ -157,8 +174,9 @@ export class CheckRuns {
     };
     await this.#repeatWhile(needsRerun);
 
+    // A failure that also occurs without the change is unstable, and gets the reruns for that.
     for (const { spec, verdict } of this.measured.results) {
-      // The search has been made for a failure that this run has cached.
+      // A failure that is still `cached` is this Skein run's own, so it has been searched before.
       const isSuspect =
         verdict.status === 'red' && !verdict.cached && blames(verdict) && mayBeFlaky(spec, verdict);
       if (isSuspect && findOldFlakes !== undefined) {
@@ -222,17 +240,21 @@ export class CheckRuns {
       );
     };
 
-    const origin = this.#checks.origin(this.#target);
+    const thisRun = this.#checks.origin(this.#target);
     const failures = results.filter(({ verdict }) => verdict.status !== 'green');
     const doubtful = failures.filter(({ spec, verdict }) =>
-      verdict.cached ? verdict.origin?.run !== origin : mayHaveCollided(spec, verdict),
+      verdict.cached ? verdict.origin?.run !== thisRun : mayHaveCollided(spec, verdict),
     );
 
+    // A cached verdict keeps its output in `origin`.
     const renewed = new Map<string, Verdict>();
     for (const { verdict } of failures) {
       const output = verdict.origin?.output ?? null;
       renewed.set(verdict.check, verdict.cached ? { ...verdict, output } : verdict);
     }
+
+    // First run only the failing tests. If they fail again, the failure counts as observed in this
+    // run, and without coverage.
     const recurring = await this.#confirm(doubtful);
     for (const [check, { output }] of recurring) {
       renewed.set(check, {
@@ -244,6 +266,7 @@ export class CheckRuns {
       });
     }
 
+    // Run the other doubtful checks whole, and replace their verdicts.
     const wants = ({ name }: work.CheckSpec): boolean =>
       !recurring.has(name) && doubtful.some(({ spec }) => spec.name === name);
     const again = { ...request, checks, redetect: false, wants, again: true, serial: this.#serial };
@@ -351,7 +374,8 @@ export function failsAgain(verdict: Verdict, again: Verdict): boolean {
   );
 }
 
-const isInstrumented = (verdict: Verdict): boolean =>
+/** Whether the verdict comes from an execution with coverage, and not from the cache. */
+const isFreshCoverageRun = (verdict: Verdict): boolean =>
   verdict.isInstrumented === true && !verdict.cached;
 
 /** Whether the check fails only in tests that failed `before` too. */
@@ -407,7 +431,7 @@ function combineRuns(runs: Readonly<Runs>): Verdict {
     .map((test) => `${last.check}: ${test}`);
   if (flaky.length > 0) return { ...last, flaky };
 
-  const plain = runs.filter((run) => !isInstrumented(run));
+  const plain = runs.filter((run) => !isFreshCoverageRun(run));
   if (last.status === 'green' && testsInState(last, 'fail').length === 0) {
     // Coverage can make a whole check fail, for example by a threshold or a time limit.
     const failedOnlyWithCoverage = plain.length === 1 && plain[0]?.status === 'green';

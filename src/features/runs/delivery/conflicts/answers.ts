@@ -1,33 +1,52 @@
 /**
  * Reads an agent's answers about the numbered hunks that its resolution lacks. An answer quotes the
  * line that now does a hunk's work, or says `dropped: why`. The list may be in any of Markdown's
- * styles.
+ * styles. For example:
+ *
+ *     1. Now `return finish(text);`
+ *     - **Hunks 2-3:** dropped: the other change removed the caller
+ *
+ * Hunk 1 gets `{ replacement: 'return finish(text);' }`, provided that this line is new in the
+ * result. Hunks 2 and 3 get `{ dropped: 'the other change removed the caller' }`.
+ *
+ * Quotes and lines are compared as phrases, such as ` return finish text `, so that layout,
+ * brackets and quotation marks do not matter.
  */
 import type { HunkAnswer } from '../../contracts/accounted-hunks.ts';
 import type { ParsedFile, Suspect } from './lost-work.ts';
 import { splitWords, statementAt, without } from './source-lines.ts';
 
 /**
- * A line of the result that can be quoted. Each of its `forms` is a sequence of words, with a space
- * around each.
+ * A line of the result that can be quoted. Its `forms` are phrases: that of the line, and that of
+ * the statement of several lines that it opens.
  */
 interface Replacement {
   readonly text: string;
   readonly forms: readonly string[];
-  /** The same with its trailing comment, of which a part is no quote. */
+  /** The phrase of the line with its trailing comment. A quote must match all of it. */
   readonly whole: string;
 }
 
+/** One or more hunk numbers, as in `2`, `1-3` or `1, 2 and #4`. */
 const NUMBERS = String.raw`\d+(?:\s*(?:,|,? and|&|[-–])\s*#?\d+)*`;
-/** The start of an item, as in `1.`, `- **2)**`, `Hunks 1-3:` or `| 4 |`. */
+/**
+ * The start of an item, as in `1.`, `- **2)**`, `Hunks 1-3:` or `| 4 |`, but not `1.5`. Its parts
+ * are any Markdown markup, an optional word such as "hunk", the numbers (captured), and closing
+ * punctuation. `\x60` is a backtick.
+ */
 const ITEM = new RegExp(
   String.raw`^[\s>#*_+|([\x60-]*(?:(?:hunk|edit|item)s?\s+#?)?(${NUMBERS})(?:[*_]*\s*(?:[.:)\]|](?!\d)|[-–—]\s|[—→(\x60])|\*\*)`,
   'i',
 );
+/**
+ * "dropped" as a label, as in `**Dropped:** why` or `foo() - dropped because why`. It starts a line
+ * or follows a separator, and is followed by punctuation or a conjunction. Captures the reason.
+ */
 const DROPPED =
   /(?:^|[:|–—→]|\s-\s)[\s*_`"-]*dropped[*_`]*\s*(?:[:.,(|–—-]|(?=because|since|as ))[\s*_`]*(.*)/im;
-/** A sentence that starts with the word counts only if it quotes no replacement. */
+/** An item that starts with the word, as in `Dropped the unused import`. Captures the rest. */
 const DROPPED_IN_PROSE = /^[\s*_]*dropped[*_]* +(.*)/i;
+/** What is no reason: an empty text, "nothing" and the like, or the placeholder "why". */
 const NO_REASON = /^(?:$|(?:nothing|none|n\/a)\b|why\W*$)/i;
 const FRAGMENT_WORDS_MIN = 3;
 const QUOTE_PARTS_MAX = 16;
@@ -46,7 +65,7 @@ export function findAnswer(
   if (items.length === 0) return undefined;
 
   const replacements = findReplacements(files, suspect);
-  const known = files.flatMap((file) => file[suspect.side].map(({ text }) => asPhrase(text)));
+  const sideLines = files.flatMap((file) => file[suspect.side].map(({ text }) => asPhrase(text)));
   const lost = [...suspect.missing, ...suspect.returned].map(({ text }) => asPhrase(text));
 
   for (const item of items.toReversed()) {
@@ -54,11 +73,13 @@ export function findAnswer(
     // Citing a lost line is no answer, even if a new line elsewhere has the same words as it or a
     // part of it.
     const cited = lost.filter((line) => quotes.includes(line));
-    const others = quotes.filter((quote) => !cited.some((line) => line.includes(quote)));
+    const usableQuotes = quotes.filter((quote) => !cited.some((line) => line.includes(quote)));
 
+    // The label is unambiguous, so it comes first. Prose comes last, because "Dropped the loop for
+    // `items.map(format)`" names a replacement.
     const answer =
       readDropped(DROPPED, item) ??
-      readReplacement(others, replacements, known) ??
+      readReplacement(usableQuotes, replacements, sideLines) ??
       readDropped(DROPPED_IN_PROSE, item);
     if (answer !== undefined) return answer;
   }
@@ -70,11 +91,15 @@ function readDropped(pattern: RegExp, item: string): HunkAnswer | undefined {
   return why === undefined || NO_REASON.test(why) ? undefined : { dropped: why };
 }
 
-/** Half of a line is enough, unless one of the side's `known` lines has those words too. */
+/**
+ * Returns the line that the first matching quote names. A quote may be a fragment of at least half
+ * of the line and `FRAGMENT_WORDS_MIN` words. That fragment must not be in `sideLines`, the lines
+ * of the hunk's own side, because it could then be a quote of the old code.
+ */
 function readReplacement(
   quotes: readonly string[],
   replacements: readonly Replacement[],
-  known: readonly string[],
+  sideLines: readonly string[],
 ): HunkAnswer | undefined {
   for (const quote of quotes) {
     const isLongEnough = quote.trim().split(' ').length >= FRAGMENT_WORDS_MIN;
@@ -82,7 +107,7 @@ function readReplacement(
       isLongEnough &&
       2 * quote.length >= form.length &&
       form.includes(quote) &&
-      !known.some((line) => line.includes(quote));
+      !sideLines.some((line) => line.includes(quote));
     const found = replacements.find(
       ({ forms, whole }) => whole === quote || forms.includes(quote) || forms.some(isPartOf),
     );
@@ -91,7 +116,10 @@ function readReplacement(
   return undefined;
 }
 
-/** An item ends at the next one, or at a paragraph that is not its own code block. */
+/**
+ * Returns the text of each item whose numbers include `number`. An item ends at the next one, or at
+ * a new paragraph of prose, unless a colon introduces that paragraph.
+ */
 function itemsFor(number: number, message: string): string[] {
   const items: { numbers: string; text: string }[] = [];
   for (const line of message.split(/\r?\n/)) {
@@ -114,7 +142,11 @@ function itemsFor(number: number, message: string): string[] {
     .map(({ text }) => text.split(/(?<!:)\n\n(?=\p{L})/u)[0]!);
 }
 
-/** A quoted line may have quotes and backticks of its own, so any two of them may enclose it. */
+/**
+ * Returns every span of the item that could be a quote, the longest of each line first. A quoted
+ * line may have quotation marks and backticks of its own, so any two of them may enclose it. Each
+ * span is also returned without a leading bullet or diff sign.
+ */
 function findQuotes(item: string): string[] {
   return item.split('\n').flatMap((line) => {
     const parts = line.split(/[`"“”]+/);

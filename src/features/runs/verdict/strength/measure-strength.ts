@@ -1,6 +1,7 @@
 /**
  * Measures how much of a change the tests pin down. The lines that ran are known from the checks'
  * own run. Reverted hunks and mutants need further runs, and are tried only at depth `full`.
+ * Both are called faults: deliberate edits that good tests would notice.
  */
 import type { work } from '../../contracts/index.ts';
 import { truncate } from '../../../../core/kernel/truncate.ts';
@@ -99,13 +100,18 @@ class Measurement {
     }
     if (!this.#isFull) return this.#summarize(NEEDS_FULL);
 
+    // A fault in code that no test runs is marked as survived without a trial. But coverage can
+    // miss code that ran. Files with `caveats` may have run where it is not recorded, so they get
+    // no marks. In `unloaded` files no line ran, but a test may have evaluated their text or run a
+    // copy, so their hunks are tried despite the marks.
     const { hunks, mutants } = this.#faults;
     const { files, caveats, unloaded } = this.#coverage;
     markUnreached(this.#faults, new Map([...files].filter(([path]) => !caveats.has(path))));
-    const paths = [...hunks, ...mutants].flatMap(({ file, outcome }) =>
+    const pathsToTry = [...hunks, ...mutants].flatMap(({ file, outcome }) =>
       outcome === null || unloaded.has(file.path) ? file.path : [],
     );
-    if (paths.length === 0) return this.#summarize(NEEDS_FULL);
+    // If nothing is left to try, every fault has an outcome, and the reason is not shown.
+    if (pathsToTry.length === 0) return this.#summarize(NEEDS_FULL);
 
     const { checks, io } = this.#runs;
     const cache = textCache(checks.options.places.verdicts);
@@ -119,10 +125,13 @@ class Measurement {
       return this.#summarize(failureReason(error, this.#runs));
     }
 
-    const left = this.#suite.tests.filter(({ spec }) =>
-      paths.some((path) => !isWithin(path, spec.directory)),
+    // A check is not run on faults outside its directory, so the result names such checks.
+    const skippedChecks = this.#suite.tests.filter(({ spec }) =>
+      pathsToTry.some((path) => !isWithin(path, spec.directory)),
     );
-    const otherChecks = left.slice(0, CHECKS_NAMED).map(({ check }) => check);
+    const otherChecks = skippedChecks.slice(0, CHECKS_NAMED).map(({ check }) => check);
+    // `OUT_OF_TIME` labels only the faults that still have no outcome. If the time sufficed, there
+    // are none.
     const strength = {
       ...this.#summarize(OUT_OF_TIME),
       ...(otherChecks.length === 0 ? {} : { otherChecks }),
@@ -147,8 +156,8 @@ class Measurement {
     ]);
   }
 
-  /** The hunks of the `doubted` files are tried although no test seems to run them. */
-  async #tryFaults(doubted: ReadonlySet<string>): Promise<void> {
+  /** The hunks of the `unloaded` files are tried although no test seems to run them. */
+  async #tryFaults(unloaded: ReadonlySet<string>): Promise<void> {
     const { checks, accepted, io } = this.#runs;
     const options = { label: 'strength', isPrivate: this.#reproduction !== null, mayOverlap: true };
     const limited = {
@@ -181,10 +190,11 @@ class Measurement {
         const likely = (path: string): string[] => [
           ...new Set([...touched, ...(this.#coverage.testFiles.get(path) ?? [])]),
         ];
-        return tryFaults(this.#faults, runner, likely, doubted);
+        return tryFaults(this.#faults, runner, likely, unloaded);
       },
     );
 
+    // A test caught a fault in the `reached` files, so their coverage was wrong and is withdrawn.
     const { files, unmeasured } = this.#coverage;
     this.#coverage = {
       ...this.#coverage,
@@ -196,14 +206,14 @@ class Measurement {
     };
   }
 
-  /** `why` is the reason for the faults that were not attempted. */
-  #summarize(why: string): work.TestStrength {
+  /** `untriedReason` is reported for each fault that has no outcome, and is otherwise unused. */
+  #summarize(untriedReason: string): work.TestStrength {
     const { files, lines, notReverted, isPartial } = this.#change;
     const unread = isPartial ? [TOO_LARGE] : [];
     const withOutcomes = <Place>(
       faults: readonly { place: Place; outcome: FaultOutcome | null }[],
     ): { place: Place; outcome: FaultOutcome }[] =>
-      faults.map(({ place, outcome }) => ({ place, outcome: outcome ?? untried(why) }));
+      faults.map(({ place, outcome }) => ({ place, outcome: outcome ?? untried(untriedReason) }));
     const reasons = (faults: readonly { outcome: FaultOutcome }[]): string[] =>
       faults.flatMap(({ outcome }) => (outcome.result === null ? [outcome.why] : []));
 
@@ -240,6 +250,8 @@ class Measurement {
  */
 function selectSuite(runs: TrialRuns, reproduction: PassingReproduction | null): Suite {
   const unstable = new Set(runs.unstable);
+  // `compared` has the verdicts of each of the run's checks before and after the change. `after` is
+  // null if the change removes the check.
   const checks = [
     ...runs.accepted.compared.flatMap(({ after }) => after ?? []),
     ...runs.accepted.taskChecks,
