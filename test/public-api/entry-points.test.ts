@@ -8,12 +8,12 @@ import { temporaryDirectory } from '../support/temporary.ts';
  * among them.
  */
 const LIMITS = {
-  'skein/fleet': [380, 20, ['fleet', 'memory', 'mesh']],
+  'skein/fleet': [380, 20, ['fleet', 'memory']],
   'skein/memory': [550, 10, ['memory']],
-  'skein/mesh': [270, 20, ['fleet', 'mesh']],
-  'skein/runs': [230, 10, ['run']],
+  'skein/mesh': [270, 20, ['fleet']],
+  'skein/runs': [230, 10, ['runs']],
   'skein/testing': [470, 20, ['fleet']],
-  skein: [795, 20, ['fleet', 'forges', 'memory', 'mesh', 'models', 'run', 'simulate']],
+  skein: [795, 20, ['fleet', 'memory', 'models', 'runs', 'simulate']],
 } as const;
 
 const PROGRAM = `import { registerHooks } from 'node:module';
