@@ -166,12 +166,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, stuck work', { timeout: 
       await expectAlert(place, app, 'messages-undelivered', () => older.drain());
     };
 
-    const next = Reflect.get(Backlog.prototype, 'next');
+    const rowsAt = Reflect.get(Backlog.prototype, 'rowsAt');
     const broken = new Set();
-    const failing = vi.spyOn(Backlog.prototype, 'next').mockImplementation(async function (
+    const failing = vi.spyOn(Backlog.prototype, 'rowsAt').mockImplementation(async function (
       ...args
     ) {
-      const rows = await next.apply(this, args);
+      const rows = await rowsAt.apply(this, args);
       for (const row of rows) {
         if (broken.has((await row.message()).id)) throw new Error('the disk fails');
       }
