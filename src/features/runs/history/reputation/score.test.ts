@@ -163,7 +163,7 @@ describe('reputation', () => {
 
   it('blames an earlier change only if rewriting it is all that made a later task pass its own checks', () => {
     const file = (path, removed = 1) => ({ path, added: 1, removed });
-    const author = (files, detail = 'npm test: a (new)', subject = undefined) =>
+    const author = (files, detail = 'npm test: a (new)', subject) =>
       scored([
         taskOf('a', [{ agent: 'author', endedAt: T0, files: [file('lib')] }]),
         taskOf('b', [

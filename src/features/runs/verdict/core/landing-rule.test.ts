@@ -31,10 +31,11 @@ it('records whether an existing test, a new test or the count of tests failed', 
       ({ subject }) => subject,
     );
   const tests = { 'opens (new)': 'fail', closes: 'fail' };
-  expect(subjects({ tests: { 'opens (new)': 'pass' } }, { tests }).toSorted()).toEqual([
-    'existing-test',
-    'new-test',
-  ]);
+  expect(
+    subjects({ tests: { 'opens (new)': 'pass' } }, { tests }).toSorted((a, b) =>
+      a.localeCompare(b),
+    ),
+  ).toEqual(['existing-test', 'new-test']);
   const counts = (failed) => ({ counts: { passed: 1, failed, skipped: 0 } });
   expect(subjects(counts(1), counts(2))).toEqual(['test-count']);
 });
