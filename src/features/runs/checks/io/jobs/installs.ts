@@ -54,8 +54,9 @@ const LOCK_CHECKS: readonly LockCheck[] = [
       /^pnpm (?:i|install)\b(?!.* --(?:no-frozen-lockfile|frozen-lockfile=false|no-lockfile))/,
     file: 'pnpm-lock.yaml',
     // pnpm also writes a frozen lock file again, in its own format, which a later step may check.
+    // Git cannot restore it, because an agent may run this command on an uncommitted update.
     command:
-      'pnpm install --frozen-lockfile --lockfile-only --ignore-scripts && git checkout -q pnpm-lock.yaml',
+      'saved=$(mktemp) && cp -p pnpm-lock.yaml "$saved" && pnpm install --frozen-lockfile --lockfile-only --ignore-scripts && mv "$saved" pnpm-lock.yaml',
   },
   {
     install: /^yarn(?: install)?(?: -.*)?$(?<!--no-immutable.*)/,

@@ -369,7 +369,7 @@ describe('an install', () => {
     [
       'pnpm install',
       'pnpm-lock.yaml',
-      'pnpm install --frozen-lockfile --lockfile-only --ignore-scripts && git checkout -q pnpm-lock.yaml',
+      'saved=$(mktemp) && cp -p pnpm-lock.yaml "$saved" && pnpm install --frozen-lockfile --lockfile-only --ignore-scripts && mv "$saved" pnpm-lock.yaml',
     ],
     ['uv sync --locked --dev', 'uv.lock', 'uv lock --check --offline'],
     ['npm install', 'package-lock.json', undefined],
