@@ -262,9 +262,9 @@ function withBuilds(
 function hasBlockedJob(specs: readonly work.CheckSpec[], found: readonly Verdict[]): boolean {
   const verdicts = found.map((verdict, index) => ({ ...verdict, spec: specs[index]! }));
   return verdicts.some((verdict) => {
-    const { spec, status, cause } = verdict;
+    const { spec, status, wasKilled = false } = verdict;
     const isRequiredStep = spec.step !== undefined && spec.optional !== true;
-    const wasStopped = status === 'timed-out' || cause.includes('killed');
+    const wasStopped = status === 'timed-out' || wasKilled;
     if (!isRequiredStep || wasStopped) return false;
     return (incompleteJob(verdict, verdicts) ?? withoutResult(verdict, spec)) !== null;
   });
@@ -276,7 +276,7 @@ function hasBlockedJob(specs: readonly work.CheckSpec[], found: readonly Verdict
  */
 function mayBeTransient(spec: work.CheckSpec, verdict: Verdict): boolean {
   if (verdict.status === 'unavailable') {
-    return verdict.exitCode === null && verdict.cause.includes('killed');
+    return verdict.exitCode === null && verdict.wasKilled === true;
   }
   return (
     !isClean(verdict) &&

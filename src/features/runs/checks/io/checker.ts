@@ -674,7 +674,7 @@ async function setUp(
   line: string,
   checkout: Checkout,
   options: RunCheckOptions,
-): Promise<Omit<work.CheckVerdict, 'check'> | null> {
+): Promise<Omit<Verdict, 'check'> | null> {
   const result = await runInCheckout(
     line,
     '',
@@ -688,5 +688,8 @@ async function setUp(
     result.ended === 'exit'
       ? `exit code ${result.exitCode}`
       : `${result.ended}${result.error === '' ? '' : `: ${result.error}`}`;
-  return notRunVerdict(`setup failed (${failureReason}): ${line}`, output, result.durationMs);
+  return {
+    ...notRunVerdict(`setup failed (${failureReason}): ${line}`, output, result.durationMs),
+    obstacle: result.lacksService === true ? 'service' : 'setup',
+  };
 }

@@ -29,9 +29,9 @@ import { readFailures } from './parse/failures.ts';
 import { parseOutput, type ParsedOutput } from './parse/index.ts';
 import { extractClues } from './sandbox-causes.ts';
 import { watchSarif, withScan } from './reports/sarif-reports.ts';
-import { withJob } from './services/with-job.ts';
+import { type JobResult, withJob } from './services/with-job.ts';
 import { describeSkips } from './skipped-tests.ts';
-import { notRunVerdict, type Verdict } from './verdicts.ts';
+import { notRunVerdict, type Obstacle, type Verdict } from './verdicts.ts';
 
 export interface Checkout {
   /** The clone. Checks run inside it and may write to it. */
@@ -101,7 +101,9 @@ export async function runCheck(
 ): Promise<Verdict> {
   const lacksSandbox = spec.step !== undefined && options.sandbox !== 'full';
   const obstacle = lacksSandbox ? 'needs the full sandbox' : spec.step?.obstacle;
-  if (obstacle !== undefined) return { ...notRunVerdict(`the step ${obstacle}`), check: spec.name };
+  if (obstacle !== undefined) {
+    return { ...notRunVerdict(`the step ${obstacle}`), check: spec.name, obstacle: 'step' };
+  }
 
   const watch = () =>
     Promise.all([watchReports(spec, checkout.directory), watchSarif(spec, checkout)]);
@@ -178,6 +180,7 @@ export async function runCheck(
       output,
       status: 'unavailable',
       cause: reports.problem.slice(0, CAUSE_MAX),
+      obstacle: 'junit-report',
     };
   }
   return { ...verdict, output };
@@ -190,7 +193,7 @@ export async function runInCheckout(
   checkout: Checkout,
   options: RunCheckOptions,
   timeoutMs: number,
-): Promise<ExecResult> {
+): Promise<JobResult> {
   const isSetup = options.network === true;
   const language = await languageEnv(
     checkout.directory,
@@ -250,12 +253,12 @@ export async function runInCheckout(
 export async function deriveVerdict(
   spec: Pick<work.CheckSpec, 'name' | 'kind' | 'command' | 'timeout' | 'directory'>,
   result: Pick<
-    ExecResult,
-    'ended' | 'exitCode' | 'signalName' | 'durationMs' | 'error' | 'truncated'
+    JobResult,
+    'ended' | 'exitCode' | 'signalName' | 'durationMs' | 'error' | 'truncated' | 'lacksService'
   >,
   parsedOutput: ParsedOutput,
   checkout: Pick<Checkout, 'directory'>,
-): Promise<work.CheckVerdict> {
+): Promise<Verdict> {
   const { text, report, files } = parsedOutput;
   const isTruncated = result.truncated && report === undefined;
   const runsTests =
@@ -286,7 +289,8 @@ export async function deriveVerdict(
   });
 
   if (result.ended === 'not-started') {
-    return withStatus('unavailable', `it could not be started: ${result.error}`);
+    const notStarted = withStatus('unavailable', `it could not be started: ${result.error}`);
+    return result.lacksService === true ? { ...notStarted, obstacle: 'service' } : notStarted;
   }
   if (result.ended === 'timed-out') {
     const watches =
@@ -306,13 +310,13 @@ export async function deriveVerdict(
   // `unavailable`, a status that is never cached.
   if (result.ended === 'over-limit') return stopped('unavailable', result.error);
   if (result.signalName === 'SIGKILL' || result.exitCode === 128 + 9) {
-    return stopped(
-      'unavailable',
-      'it was killed, most often because memory ran out: run with fewer agents (--max-agents)',
-    );
+    const cause =
+      'it was killed, most often because memory ran out: run with fewer agents (--max-agents)';
+    return { ...stopped('unavailable', cause), wasKilled: true };
   }
   if (result.ended === 'signal' || result.ended === 'cancelled') {
-    return stopped('red', `it was killed by ${result.signalName ?? 'a signal'}`);
+    const cause = `it was killed by ${result.signalName ?? 'a signal'}`;
+    return { ...stopped('red', cause), wasKilled: true };
   }
   if (result.exitCode === 0) return withStatus('green', '');
 
@@ -321,6 +325,10 @@ export async function deriveVerdict(
   const { passed = 0, failed = 0 } = verdict.counts ?? {};
   const hasRunTests = passed > 0 || failed > verdict.findings.filter(isLoadFailure).length;
   if (verdict.tests === null) {
+    const missing = findMissingModule(errors);
+    if (missing !== null) {
+      return { ...withStatus('unavailable', missing.cause), obstacle: missing.obstacle };
+    }
     const cause = await findStartFailure(
       spec,
       result.exitCode,
@@ -407,19 +415,27 @@ async function findStartFailure(
   return spec.kind === 'tests' ? findMissingImport(text, clone, spec.directory) : null;
 }
 
-/** Describes what the check would have to download, or returns null. */
-function findDownloadFailure(errors: readonly string[], hasRunTests: boolean): string | null {
+/** Describes the Go module or Maven artifact that the check lacks, or returns null. */
+function findMissingModule(
+  errors: readonly string[],
+): { cause: string; obstacle: Obstacle } | null {
   const text = errors.join('\n');
   if (/^\S+\.go:\d+:\d+: .*(?:dial tcp|GOPROXY=off)/m.test(text)) {
-    return 'a Go module is not on this machine, and checks have no network: go mod download';
+    const cause = 'a Go module is not on this machine, and checks have no network: go mod download';
+    return { cause, obstacle: 'go-module' };
   }
   const artifact =
     /^\[ERROR\].* in offline mode and the artifact (\S+) has not been downloaded|^\[ERROR\] No plugin found for prefix (\S+)/m.exec(
       text,
     );
-  if (artifact !== null) {
-    return `Maven lacks ${artifact[1] ?? artifact[2]}, and checks have no network`;
-  }
+  if (artifact === null) return null;
+  const cause = `Maven lacks ${artifact[1] ?? artifact[2]}, and checks have no network`;
+  return { cause, obstacle: 'maven-artifact' };
+}
+
+/** Describes what else the check would have to download, or returns null. */
+function findDownloadFailure(errors: readonly string[], hasRunTests: boolean): string | null {
+  const text = errors.join('\n');
   const gradleArtifact =
     /No cached version (?:of|listing for) (\S+) available for offline mode/.exec(text);
   if (gradleArtifact !== null) {

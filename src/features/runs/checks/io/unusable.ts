@@ -26,7 +26,13 @@ import {
 } from './sandbox-causes.ts';
 import { hasTestFiles } from './test-files.ts';
 import { verdictKey } from './verdict-cache.ts';
-import { type VerdictWithSpec, summarizeVerdict, testedNothing, type Verdict } from './verdicts.ts';
+import {
+  type Obstacle,
+  type VerdictWithSpec,
+  summarizeVerdict,
+  testedNothing,
+  type Verdict,
+} from './verdicts.ts';
 import { CI_FILE } from './detection/detect.ts';
 import { isOptionalCheck } from '../../../../migrations/features/runs/checks/io/stored-checks.ts';
 
@@ -38,6 +44,20 @@ const SKIP_NOTE_CHARS_MAX = 600;
 /** Variables that `--pass-env` cannot pass, or that differ in every process. */
 const NOT_PASSABLE =
   /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD$|VITEST|JEST_|PYTEST_|RUST_BACKTRACE$)/;
+
+/** What the user can do about a check that cannot run. */
+const REMEDIES: Readonly<Record<Obstacle | 'other', string>> = {
+  step: 'Correct the job under jobs: in skein.yaml, which skein init --print shows',
+  service: 'Correct that, or turn off private services with services: [] in skein.yaml',
+  setup: 'Correct setup: in skein.yaml',
+  'go-module': 'Run go mod download in the directory of that module',
+  'maven-artifact': 'Run mvn test once in your working tree, which downloads it',
+  'sarif-report': 'Correct the command of the scanner, or sarif: under checks: in skein.yaml',
+  'junit-report':
+    'Correct junit: under checks: in skein.yaml, or the command that writes the report',
+  other:
+    'Install what is missing, prepare the checkout with setup: in skein.yaml, or name another command with --check',
+};
 
 /**
  * Determines whether checks are unusable, and why. One instance serves one activity. It lists the
@@ -336,7 +356,7 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
     };
   }
   if (status === 'unavailable') {
-    return { cause: `It cannot run: ${cause}`, remedy: remedyForUnavailable(cause) };
+    return { cause: `It cannot run: ${cause}`, remedy: REMEDIES[verdict.obstacle ?? 'other'] };
   }
   const { passed, failed } = summarizeVerdict(verdict);
   const unloadable = verdict.findings.filter(isLoadFailure).length;
@@ -355,29 +375,6 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
     remedy:
       'Make it pass, name its JUnit report with junit: under checks: in skein.yaml, or name another command with --check',
   };
-}
-
-function remedyForUnavailable(cause: string): string {
-  if (cause.startsWith('the step ')) {
-    return 'Correct the job under jobs: in skein.yaml, which skein init --print shows';
-  }
-  if (/did not start:|could not create its files|no variable tells it/.test(cause)) {
-    return 'Correct that, or turn off private services with services: [] in skein.yaml';
-  }
-  if (cause.startsWith('setup failed')) return 'Correct setup: in skein.yaml';
-  if (cause.endsWith('go mod download')) {
-    return 'Run go mod download in the directory of that module';
-  }
-  if (cause.startsWith('Maven lacks')) {
-    return 'Run mvn test once in your working tree, which downloads it';
-  }
-  if (cause.includes('SARIF')) {
-    return 'Correct the command of the scanner, or sarif: under checks: in skein.yaml';
-  }
-  if (cause.includes('JUnit report')) {
-    return 'Correct junit: under checks: in skein.yaml, or the command that writes the report';
-  }
-  return 'Install what is missing, prepare the checkout with setup: in skein.yaml, or name another command with --check';
 }
 
 function isDiagnostic(finding: string): boolean {

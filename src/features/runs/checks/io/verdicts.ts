@@ -17,7 +17,20 @@ export interface PostinstallResult {
   readonly problem: string | null;
 }
 
+export type Obstacle =
+  | 'step'
+  | 'service'
+  | 'setup'
+  | 'go-module'
+  | 'maven-artifact'
+  | 'sarif-report'
+  | 'junit-report';
+
 export interface Verdict extends work.CheckVerdict {
+  /** For an `unavailable` check: what stopped it, if that has a remedy of its own. */
+  readonly obstacle?: Obstacle;
+  /** True if a signal ended the check, so that it did not finish. */
+  readonly wasKilled?: true;
   /** The results of the project's `postinstall` scripts in the check's checkout. */
   readonly postinstall?: readonly PostinstallResult[];
   /** The images that the check wrote. */

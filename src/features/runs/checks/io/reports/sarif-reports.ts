@@ -11,6 +11,7 @@ import type { work } from '../../../contracts/index.ts';
 import type { ExecResult } from '../../../../../runtime/embedded/exec.ts';
 import { readSarif, SARIF_LEVELS, type SarifResult } from '../parse/sarif.ts';
 import { plain, relative as withoutDirectories } from '../parse/text.ts';
+import type { Verdict } from '../verdicts.ts';
 import { watchFiles } from './written-files.ts';
 
 /**
@@ -97,13 +98,14 @@ export async function watchSarif(
  * report decides the status: the check passes if there are no results and no failed tests. An
  * unusable report makes the check `unavailable`.
  */
-export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerdict {
+export function withScan(verdict: Verdict, scan: Scan): Verdict {
   if (verdict.exitCode === null || verdict.status === 'timed-out') return verdict;
 
   const ownCause = verdict.cause === '' ? '' : ` (${verdict.cause})`;
-  const unavailable = (cause: string): work.CheckVerdict => ({
+  const unavailable = (cause: string): Verdict => ({
     ...verdict,
     status: 'unavailable',
+    obstacle: 'sarif-report',
     findings: [],
     cause: (cause + ownCause).slice(0, CAUSE_MAX),
   });
@@ -113,7 +115,10 @@ export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerd
   // Exit codes 126 and 127 mean that a program could not be run, whatever the report says.
   if (verdict.exitCode === 126 || verdict.exitCode === 127) return verdict;
   if (KILLED.has(verdict.exitCode)) {
-    return unavailable('it was killed, so its SARIF reports may be incomplete');
+    return {
+      ...unavailable('it was killed, so its SARIF reports may be incomplete'),
+      wasKilled: true,
+    };
   }
 
   const { results, suppressed, hasResults } = scan;

@@ -42,6 +42,11 @@ const PREFIX = 'skein-services-';
 const CREATE_MS_MAX = 300_000;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 
+export interface JobResult extends ExecResult {
+  /** True if the program did not start because one of its services did not. */
+  readonly lacksService?: true;
+}
+
 /**
  * Wraps `exec`. If a service cannot be started, the result is `not-started`, and its `error` says
  * why.
@@ -308,11 +313,12 @@ function afterScript(
   return ['/bin/sh', '-c', `${start}; exec "$@"`, 'skein-job', ...argv];
 }
 
-function notStarted(error: string): ExecResult {
+function notStarted(error: string): JobResult {
   const output = { stdout: Buffer.alloc(0), stderr: Buffer.from(error), truncated: false };
   return {
     ...output,
     ended: 'not-started',
+    lacksService: true,
     exitCode: null,
     signalName: null,
     durationMs: 0,
