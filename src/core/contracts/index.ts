@@ -5,6 +5,7 @@
 export * as flow from './flow.ts';
 export * as memory from './memory.ts';
 export * as memoryConsensus from './memory-consensus.ts';
+export * as memoryGaps from './memory-gaps.ts';
 export * as memoryMetadata from './memory-metadata.ts';
 export * as memorySync from './memory-sync.ts';
 export * as system from './system.ts';

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { memory } from '../../../core/contracts/index.ts';
+import { type memory, memoryGaps } from '../../../core/contracts/index.ts';
 import { ClosedError } from '../../../core/kernel/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { hostId } from '../../../platform/host-address.ts';
@@ -124,7 +124,7 @@ export class FleetMemory implements RecallStore, UserMemory {
       .catch(rethrow);
     // `gaps` describes what the recall could not search. Throw if the search failed, or the step
     // would store an empty result.
-    const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
+    const failure = memoryGaps.findFailedSearch({ gaps });
     if (failure !== undefined) throw new Error(failure);
     return found
       .filter(({ why }) => caller.accepts?.(why) !== false)

@@ -2,15 +2,10 @@
  * Tunable consistency: makes a memory's reads and writes wait for other replicas, and fail if too
  * few answer.
  */
-import type { memory } from '../../../core/contracts/index.ts';
+import { type memory, memoryGaps } from '../../../core/contracts/index.ts';
 import { MemoryRefused } from '../errors.ts';
 
 const TIMEOUT_MS = 10_000;
-/**
- * A recall result has `gaps`: sentences on why it may be incomplete. This matches the one that says
- * too few replicas answered.
- */
-const UNANSWERED = /^only \d+ of \d+ replicas/;
 
 /**
  * The consistency levels of reads and writes. `local` is this replica alone, `one` adds one other,
@@ -79,7 +74,7 @@ export async function consistentRecall(
     recall({ ...request, level: read }),
     timeout.promise,
   ]).finally(() => clearTimeout(timer));
-  const gap = recalled.gaps.find((each) => UNANSWERED.test(each));
+  const gap = memoryGaps.findFewReplicas(recalled);
   if (gap !== undefined) throw refusal(gap);
   return recalled;
 }

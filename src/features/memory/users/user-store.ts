@@ -4,7 +4,7 @@
  * once if it is repeated on a new holder.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
+import { memory, memoryGaps, memoryMetadata } from '../../../core/contracts/index.ts';
 import { userKey } from '../../../core/protocol/index.ts';
 import type { Asker } from '../../../platform/ask.ts';
 import type { MemoryQueries } from '../core/index.ts';
@@ -232,7 +232,7 @@ export class UserStore {
       { ...request, scopes: await this.#readableScopes() },
       this.#caller,
     );
-    const failure = recalled.gaps.find((gap) => gap.startsWith('the memory search failed'));
+    const failure = memoryGaps.findFailedSearch(recalled);
     if (failure !== undefined) throw new MemoryRefused('unavailable', failure);
     return recalled;
   }

@@ -5,7 +5,7 @@
  * After the search, it checks access to each result. Pending requests are not durable, because
  * their callers do not survive a crash either.
  */
-import { memory, memoryMetadata } from '../../../../core/contracts/index.ts';
+import { memory, memoryGaps, memoryMetadata } from '../../../../core/contracts/index.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
 import type { ActivityOutcome } from '../../../../core/ports/index.ts';
 import {
@@ -124,11 +124,7 @@ export class Recalls implements MemoryPart {
       const cause = describeFailure(outcome)
         .slice(0, CAUSE_CHARS_MAX)
         .replace(/[\ud800-\udbff]$/, '');
-      this.#reply(
-        pending,
-        { found: [], gaps: [`the memory search failed (${cause}): retry`] },
-        out,
-      );
+      this.#reply(pending, { found: [], gaps: [memoryGaps.describeFailedSearch(cause)] }, out);
       return;
     }
     const { speaker: requester } = pending.heard;
@@ -214,7 +210,7 @@ export class Recalls implements MemoryPart {
         TIMEOUT_MS,
         turn,
         (reached, responded, total, laterTurn) => {
-          if (!reached) gaps.push(`only ${responded} of ${total} replicas of ${scope} responded`);
+          if (!reached) gaps.push(memoryGaps.describeFewReplicas(scope, responded, total));
           left -= 1;
           if (left > 0 || !this.#pending.has(key)) return;
           if (gaps.length === 0) return this.#search(key, pending, laterTurn);

@@ -8,7 +8,7 @@
  * no task fails.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
-import type { memory as contract } from '../../../../core/contracts/index.ts';
+import { type memory as contract, memoryGaps } from '../../../../core/contracts/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import { truncate, truncateAfter } from '../../../../core/kernel/truncate.ts';
@@ -247,8 +247,7 @@ export class SharedMemory {
       accepts,
     );
     const found = accepted.slice(0, bounds.limit);
-    // The store reports a failed search in `gaps`, its notes on what it could not supply.
-    const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
+    const failure = memoryGaps.findFailedSearch({ gaps });
     if (failure !== undefined) throw new Error(failure);
     const general =
       bounds === PROMPT_LIMITS && role !== 'reviewer' ? await this.#generalLessons(agent) : [];
