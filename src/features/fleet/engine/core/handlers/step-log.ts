@@ -8,6 +8,7 @@ import {
   hasComparedInputs,
   ranBesideNamesake,
 } from '../../../../../migrations/features/fleet/engine/core/compared-inputs.ts';
+import { withoutQuotedStaff } from '../../../../../migrations/features/fleet/engine/core/named-rejections.ts';
 import { type OperationEntry, planRewind, type Rewind } from './rewind.ts';
 import { SharedValues } from './shared-values.ts';
 import {
@@ -96,6 +97,11 @@ export class StepLog {
   readonly announced: Map<string, string[]> = new Map();
   /** Whether several branches may start steps of one name after I/O. See `compared-inputs.ts`. */
   hasComparedInputs = false;
+  /**
+   * Whether an error has another text than earlier runs got, so that the data of later operations
+   * may differ. See `named-rejections.ts`.
+   */
+  hasRewordedError = false;
   /** The tags of the operations. */
   readonly tags: Set<string> = new Set();
   /** The names that the handler has passed to `ctx.patched`. */
@@ -284,7 +290,9 @@ export class StepLog {
         logged.endedWith =
           entry.error !== undefined ? 'error' : entry.value !== undefined ? 'value' : 'nothing';
         if (entry.error !== undefined) logged.failedAttempts += 1;
-        this.undelivered.set(entry.at, (logged.ending = entry));
+        logged.ending = withoutQuotedStaff(entry);
+        this.hasRewordedError ||= logged.ending !== entry;
+        this.undelivered.set(entry.at, logged.ending);
         return void (logged.state = 'ended');
       case 'paused':
         logged.pauses += 1;
