@@ -31,6 +31,10 @@ describe.skipIf(!hasCluster)(
         holders: async (mark) => tablesWith(await connect(), mark),
         indexed,
         dropKeys: async () => (await connect()).query("UPDATE skein.history_block SET keys = '{}'"),
+        writeOutline: async (json) =>
+          (await connect()).query(`UPDATE skein.record SET value = $1 WHERE "table" = 'outline'`, [
+            json,
+          ]),
       };
     });
   },

@@ -43,7 +43,8 @@ export class ActorSlot {
   }
 
   load(records: Iterable<StoredRecord>, now: Millis, batch: Batch): void {
-    this.actor.load(records, now, this.#collector.begin(batch, null, now, true));
+    const out = this.#collector.begin(batch, null, now, true);
+    this.actor.load(records, now, out, this.#context.incarnation);
     this.#collector.end();
   }
 

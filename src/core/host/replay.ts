@@ -191,7 +191,7 @@ function feed(
   const collector = new Collector(actor.name, actor.recordVersion, nextId);
   const effects = collector.begin(batch, causation, at, input.kind === 'load');
   if (input.kind === 'load') {
-    actor.load(actorRecords(records, actor), at, effects);
+    actor.load(actorRecords(records, actor), at, effects, incarnation);
   } else {
     actor.handle(
       input as ActorInput,

@@ -301,9 +301,9 @@ export interface Actor<I = ActorInput, Q = unknown, A = unknown> {
   readonly startsWork?: true;
   /**
    * Rebuilds the state from records sorted by table and key. Only `timer`, `put` and `measure` are
-   * allowed on `out`.
+   * allowed on `out`. The host also passes the `incarnation` of `Context`.
    */
-  load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void;
+  load(records: Iterable<StoredRecord>, now: Millis, out: Effects, incarnation?: number): void;
   /**
    * Handles one input synchronously; aim for under 2 ms. If it throws, its effects are discarded
    * and the actor is reloaded.

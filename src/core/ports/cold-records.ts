@@ -57,7 +57,7 @@ export interface ColdEffects extends Effects {
 export interface ColdActor<Q = unknown, A = unknown> extends Actor<ColdActorInput, Q, A> {
   readonly coldTables: readonly string[];
   /** Rebuilds the state from the records of all other tables. `read` is allowed here too. */
-  load(records: Iterable<StoredRecord>, now: Millis, out: ColdEffects): void;
+  load(records: Iterable<StoredRecord>, now: Millis, out: ColdEffects, incarnation?: number): void;
   handle(input: ColdActorInput, ctx: Context, out: ColdEffects): void;
 }
 

@@ -86,9 +86,30 @@ async function search(store, usesIndex = true) {
   return { read, found };
 }
 
+/** Stores messages of ann and bob that the contract `old` links to the user `sales`. */
+async function addLinkedToSales(place, oldOptions, as) {
+  const app = await place.open(shop(oldOptions));
+  const Old = oldContract(oldOptions);
+  await as(app).call(Old, { who: 'ann', team: 'sales', text: 'Quixobar' });
+  await as(app).call(Old, { who: 'bob', team: 'sales', text: 'Zanzubar' });
+  await addHistory(app, 2);
+  await app.close();
+}
+
+const readOutline = async (place) => storedOutline(await place.indexed());
+
+async function expectOnlyAnnErased(place) {
+  await place.indexed();
+  const { unreached } = await (await place.open(shop())).forgetUser('ann');
+  expect(await place.holders('Quixobar')).toEqual([]);
+  expect(await place.holders('Zanzubar')).not.toEqual([]);
+  expect(unreached).toEqual([expect.stringContaining('before the contract named a user')]);
+}
+
 /**
  * A place has one partition. `indexed()` indexes its history, and returns its `ErasableStore`.
  * `dropKeys()` leaves the blocks without the keys of erasures, as a release that lacks them does.
+ * `writeOutline(json)` replaces the stored outline of the stopped fleet.
  */
 export function erasureIndexTests(newPlace) {
   it("reads no more after other users' history has grown, and finds what a full scan finds", async () => {
@@ -110,28 +131,40 @@ export function erasureIndexTests(newPlace) {
     expect(after.read.entries).toBeLessThan(full.read.entries / 2);
   });
 
-  it("erases a message that was linked by its contract's earlier user field, and reports it", async () => {
+  it.each([
+    ['an earlier user field', { user: 'team' }, (app) => app],
+    ['its sender, before the contract had a user field', {}, (app) => app.forUser('sales')],
+  ])('erases and reports a message that was linked to someone else by %s', async (_, old, as) => {
     const place = await newPlace();
-    const earlier = await place.open(shop({ user: 'team' }));
-    await earlier.call(oldContract({ user: 'team' }), {
-      who: 'ann',
-      team: 'sales',
-      text: 'Quixobar',
-    });
-    await earlier.call(oldContract({ user: 'team' }), {
-      who: 'bob',
-      team: 'sales',
-      text: 'Zanzubar',
-    });
-    await addHistory(earlier, 2);
-    await earlier.close();
+    await addLinkedToSales(place, old, as);
     await (await place.open(shop())).close();
-    await place.indexed();
 
-    const { unreached } = await (await place.open(shop())).forgetUser('ann');
-    expect(await place.holders('Quixobar')).toEqual([]);
-    expect(await place.holders('Zanzubar')).not.toEqual([]);
-    expect(unreached).toEqual([expect.stringContaining('before the contract named a user')]);
+    await expectOnlyAnnErased(place);
+  });
+
+  it('does so too if the stored outline does not say which user fields there were', async () => {
+    const place = await newPlace();
+    await addLinkedToSales(place, { user: 'team' }, (app) => app);
+    await (await place.open(shop())).close();
+    const { userFields: _, userFieldsSince: __, ...outline } = await readOutline(place);
+    await place.writeOutline(JSON.stringify(outline));
+
+    await expectOnlyAnnErased(place);
+  });
+
+  it('relies on the index again for the history after a user field has changed', async () => {
+    const place = await newPlace();
+    await addLinkedToSales(place, { user: 'team' }, (app) => app);
+    const app = await place.open(shop());
+    await app.call(Say, { who: 'ann', text: 'Quixobar' });
+    await addHistory(app, 3);
+    const before = await search(await place.indexed());
+    await addHistory(app, 9);
+    const after = await search(await place.indexed());
+    const full = await search(await place.indexed(), false);
+
+    expect(after.found).toEqual(full.found);
+    expect(after.read.rows).toBeLessThanOrEqual(before.read.rows);
   });
 
   it.each(['has', 'lacks'])(

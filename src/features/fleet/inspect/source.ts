@@ -67,8 +67,11 @@ export interface StoredOutline {
   readonly encrypted?: readonly string[];
   /** By contract type: the field of the data that holds the end user's id. */
   readonly users?: Readonly<Record<string, string>>;
-  /** The entries that `users` had in earlier deployments, and lacks now. */
-  readonly earlierUsers?: readonly (readonly [type: string, field: string])[];
+  /**
+   * The first incarnation that linked messages by the fields of `users`. Without it, that is
+   * unknown.
+   */
+  readonly userFieldsSince?: number;
   /**
    * By the type of each contract that a person offers: its title and the schema of its result, as
    * JSON text.

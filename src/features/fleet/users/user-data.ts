@@ -270,16 +270,13 @@ export class UserData {
       this.#states.size > 0 &&
       ['"idleStates"', REPLACE_READ].some((text) => asBuffer(inputs).includes(text));
     const types = Object.keys(this.#fields);
-    // A message that was linked by an earlier field may name this user in the current one. No key
-    // of the index leads to it.
-    const { earlierUsers = [] } = (await this.#readOutline()) ?? {};
-    const hasChangedField = earlierUsers.some(([type]) => types.includes(type));
+    const { userFieldsSince = Infinity } = (await this.#readOutline()) ?? {};
     // Whether a commit may have received an unindexed message: it mentions a contract that has a
     // user field, but did not link the message by that field.
-    const mayBeUnindexed = ({ inputs, writes }: JournalRow): boolean =>
-      (hasChangedField || !asBuffer(writes).includes(INDEX_WRITE)) &&
+    const mayBeUnindexed = ({ incarnation, inputs, writes }: JournalRow): boolean =>
+      (incarnation < userFieldsSince || !asBuffer(writes).includes(INDEX_WRITE)) &&
       types.some((type) => asBuffer(inputs).includes(type));
-    for await (const page of this.#store.journal(hasChangedField ? undefined : this.#historyKeys)) {
+    for await (const page of this.#journalPages(types.length === 0 ? 0 : userFieldsSince)) {
       for (const row of page) {
         // With encryption, ids cannot be found by a text search, so every row is a candidate.
         const mayMatch =
@@ -369,6 +366,23 @@ export class UserData {
       (signal !== null || envelope !== null || isMessageItself(content))
       ? null
       : relation;
+  }
+
+  /**
+   * Yields the rows that the history index lists for the user, and all rows from before the
+   * incarnation `indexedFrom`. No key of the index leads to a message that an earlier `user` field
+   * linked to someone else.
+   */
+  async *#journalPages(indexedFrom: number): AsyncGenerator<readonly JournalRow[]> {
+    const isIndexed = (row: JournalRow): boolean => row.incarnation >= indexedFrom;
+    if (indexedFrom > 0) {
+      for await (const page of this.#store.journal()) {
+        yield page.filter((row) => !isIndexed(row));
+        if (page.some(isIndexed)) break;
+      }
+    }
+    if (indexedFrom === Infinity) return;
+    for await (const page of this.#store.journal(this.#historyKeys)) yield page.filter(isIndexed);
   }
 
   #readOutline(): Promise<StoredOutline | null> {

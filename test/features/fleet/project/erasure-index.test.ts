@@ -13,16 +13,17 @@ describe('an erasure in an embedded fleet', { timeout: 120_000 }, () => {
   erasureIndexTests(() => {
     const place = embeddedPlace();
     const path = join(partitionDirectory(place.home, 'shop', 0), 'store.db');
-    function dropKeys() {
+    function change(sql, ...values) {
       const database = new DatabaseSync(path);
-      database.exec('DELETE FROM archive_index');
+      database.prepare(sql).run(...values);
       database.close();
     }
     return {
       ...place,
       holders: (mark) => filesWith(place.home, mark),
       indexed: () => sqliteErasable(path, {}),
-      dropKeys,
+      dropKeys: () => change('DELETE FROM archive_index'),
+      writeOutline: (json) => change(`UPDATE record SET value = ? WHERE "table" = 'outline'`, json),
     };
   });
 });

@@ -106,6 +106,7 @@ import { makeReceipt } from './receipt.ts';
 import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, RETAINED_TABLE } from './retention/retained.ts';
 import { HandlerRuns } from './handlers/runs.ts';
 import { SAMPLE_TABLE, SERIES_TABLE } from './reports/series.ts';
+import { continueUserFields, type UserFieldHistory } from './reports/user-fields.ts';
 import { findStalls, type Stall } from './reports/stalls.ts';
 import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE } from './limits/spending.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './partitions/spans.ts';
@@ -116,7 +117,6 @@ import {
   type FlowStatus,
   type Outline,
   buildOutline,
-  withEarlierUsers,
   inputCapacity,
   buildFlowStatus,
   COUNT_TABLE,
@@ -261,7 +261,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     this.contracts = [...publicContracts, ...commands, ...this.#work.contracts.values()];
   }
 
-  load(records: Iterable<StoredRecord>, now: Millis, out: ColdEffects): void {
+  load(records: Iterable<StoredRecord>, now: Millis, out: ColdEffects, incarnation = 0): void {
     const work = this.#work;
     const runs = this.#runs;
     const items: Item[] = [];
@@ -346,9 +346,9 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     }
 
     const { schedules } = this.#options;
-    const current = withEarlierUsers(this.#outline, outline as Outline | undefined);
     out.put('outline', FLOW_ACTOR, {
-      ...current,
+      ...this.#outline,
+      ...continueUserFields(this.#options, outline as UserFieldHistory | undefined, incarnation),
       ...(schedules && { schedules }),
       ...this.#expiry.load(outline, now),
     });

@@ -110,8 +110,6 @@ export interface Outline {
   readonly slo: number | null;
   /** By contract type: the field of the data that holds the end user's id. */
   readonly users?: Readonly<Record<string, string>>;
-  /** The entries that `users` had in earlier deployments, and lacks now. */
-  readonly earlierUsers?: readonly (readonly [type: string, field: string])[];
 }
 
 /**
@@ -187,16 +185,6 @@ export function buildOutline(
     isFleet: agents.some(({ name }) => name === 'skein-memory'),
   };
   return outline;
-}
-
-/**
- * Remembers the user fields that a deployment drops, because an erasure cannot rely on the links
- * that were made by them.
- */
-export function withEarlierUsers(outline: Outline, stored: Outline | undefined): Outline {
-  const known = [...(stored?.earlierUsers ?? []), ...Object.entries(stored?.users ?? {})];
-  const earlierUsers = known.filter(([type, field]) => outline.users?.[type] !== field);
-  return earlierUsers.length === 0 ? outline : { ...outline, earlierUsers };
 }
 
 /**
