@@ -29,20 +29,24 @@ export async function draftPlan(
     return refuse({
       kind: 'usage',
       what: `drafting needs exactly one agent, but got ${request.agents?.length ?? 0}`,
-
       next: 'name one with --agent, such as --agent claude',
     });
   }
+
   const output = await checkOutput(request.cwd, from, out, force);
   if (!output.ok) return output;
-  const spec = await readSpec(request.cwd, from);
-  if (!spec.ok) return spec;
+  const specification = await readSpec(request.cwd, from);
+  if (!specification.ok) return specification;
   const prepared = await prepareDraft(site, request, TASK);
   if (!prepared.ok) return prepared;
   const admitted = await admitDraft(site, prepared.value.spec);
   if (!admitted.ok) return admitted;
 
-  const draft = await draftTaskFile({ ...hooks, ...admitted.value }, spec.value, output.value);
+  const draft = await draftTaskFile(
+    { ...hooks, ...admitted.value },
+    specification.value,
+    output.value,
+  );
   const remarks = prepared.value.notes.map((note) =>
     note.endsWith('not visible to agents')
       ? `${note}; the specification is given to the agent anyway`
@@ -86,13 +90,14 @@ export async function prepareDraft(
 /** Checks that the work may start, names it, and reserves its share of the daily budget. */
 export async function admitDraft(
   site: Site,
-  planned: Prepared['spec'],
+  runSpec: Prepared['spec'],
 ): Promise<Outcome<{ readonly run: string; readonly prepared: Prepared['spec'] }>> {
-  const problem = await startProblem(site, planned, haltScopes(planned, planned.agents));
+  const problem = await startProblem(site, runSpec, haltScopes(runSpec, runSpec.agents));
   if (problem !== null) return { ok: false, problem };
+
   const run = `draft-${randomBytes(4).toString('hex')}`;
-  const limits = await withinDailyBudget(site, run, planned, 0, {});
-  return limits.ok
-    ? { ok: true, value: { run, prepared: { ...planned, limits: limits.value } } }
-    : limits;
+  const spentSoFar = 0;
+  const limits = await withinDailyBudget(site, run, runSpec, spentSoFar, {});
+  if (!limits.ok) return limits;
+  return { ok: true, value: { run, prepared: { ...runSpec, limits: limits.value } } };
 }

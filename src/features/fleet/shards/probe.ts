@@ -1,6 +1,6 @@
 /**
- * How bids and entities read a fleet's load, its agents' states and whether a message is open,
- * without sending a message.
+ * Reads a fleet's load, its agents' states and its open messages, without sending a message. Shards
+ * need that to bid for requests, and entities (shared states) to check who holds their leases.
  */
 import { canonicalJson } from '../../../core/kernel/index.ts';
 import type { FlowClient } from '../engine/client/client.ts';
@@ -23,13 +23,16 @@ export function localProbe(
   return {
     status: () => withClient((client) => client.status()),
     async readState({ name }, key) {
+      // A state is stored in parts, whose keys start with its `owner`: the agent and ordering key.
       const { owner } = stateOwner(name, canonicalJson(key));
-      return (
-        (await withClient((client) => client.readStates(statePrefix(owner)))).get(owner) ?? null
-      );
+      const states = await withClient((client) => client.readStates(statePrefix(owner)));
+      return states.get(owner) ?? null;
     },
-    readHolder: (_, key, token) => withClient((client) => client.readHolder(key, token)),
-    isOpen: async (id) =>
-      (await withClient((client) => client.access.parts(id))).some(isOpenMessage),
+    readHolder: (_partition, key, token) => withClient((client) => client.readHolder(key, token)),
+    async isOpen(id) {
+      // A message has one part for each agent that receives it.
+      const parts = await withClient((client) => client.access.parts(id));
+      return parts.some(isOpenMessage);
+    },
   };
 }

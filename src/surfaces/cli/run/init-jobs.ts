@@ -67,16 +67,19 @@ export async function offerRemedies(site: InitSite, first: TriedJobs): Promise<O
     asked.add(failure.name);
 
     const repaired = await offerRepair(site, tried, failure);
-    const isChanged =
-      repaired === false ? await offerToLeaveOut(runs.repository, failure.name, surface) : repaired;
-    if (isChanged === null) return { ok: true, value: tried };
-    if (isChanged === false) continue;
+    if (repaired === 'stop') return { ok: true, value: tried };
 
-    const next: Outcome<TriedJobs> =
-      isChanged === true
-        ? await tryWrittenJobs(site, tried.trials)
-        : { ok: true, value: isChanged };
+    let next: Outcome<TriedJobs>;
+    if (repaired === 'unchanged') {
+      const isLeftOut = await offerToLeaveOut(runs.repository, failure.name, surface);
+      if (isLeftOut === null) return { ok: true, value: tried }; // the question was closed
+      if (!isLeftOut) continue;
+      next = await tryWrittenJobs(site, tried.trials);
+    } else {
+      next = { ok: true, value: repaired };
+    }
     if (!next.ok) return next;
+
     const earlier = new Set(tried.trials.map(({ key }) => key));
     const fresh = next.value.trials.filter(({ key }) => !earlier.has(key));
     print(surface, (style) => resultLines(fresh.map(trialResult), style));
@@ -124,22 +127,19 @@ function trialResult({ name, result, steps, unusable }: JobTrial): JobResult {
   return { name, result, steps: steps.map(verdictDocument), unusable: [...unusable] };
 }
 
-/**
- * Returns the results with the repaired job, false if it was not repaired, or null if the person
- * wants no more questions.
- */
+/** Returns the results with the repaired job. `stop` means that no further question is asked. */
 async function offerRepair(
   site: InitSite,
   { prepared, trials }: TriedJobs,
   failure: JobTrial,
-): Promise<TriedJobs | false | null> {
+): Promise<TriedJobs | 'unchanged' | 'stop'> {
   const { runs, surface } = site;
   const agent = surface.env['SKEIN_AGENT'] || prepared.agentsFound[0]?.name;
   if (agent === undefined) {
     print(surface, () => [
       'No agent can repair the job: none was found on PATH, and SKEIN_AGENT is not set.',
     ]);
-    return false;
+    return 'unchanged';
   }
   const request = await readRequest(site, agent);
   const plan = await planRepair(runs, request);
@@ -148,12 +148,13 @@ async function offerRepair(
       ...plan.problem,
       what: `no agent can repair the job: ${plan.problem.what}`,
     });
-    return false;
+    return 'unchanged';
   }
 
   const planned = plan.value.spec;
   const answer = await askYesOrNo(surface, repairQuestion(failure.name, planned));
-  if (answer !== true) return answer;
+  if (answer === null) return 'stop';
+  if (!answer) return 'unchanged';
 
   const job = prepared.jobs!.find(({ name }) => name === failure.name)!;
   const onAttempt = (attempt: number, errors: readonly string[]): void => {
@@ -178,13 +179,15 @@ async function offerRepair(
       ...repair.problem,
       next: `the job ${job.name} is unchanged; edit it in skein.yaml`,
     });
-    return repair.problem.kind === 'policy' ? null : false;
+    // A limit, a halt or an interruption would stop the next repair too.
+    return repair.problem.kind === 'policy' ? 'stop' : 'unchanged';
   }
 
   print(surface, (style) =>
     diffLines(difference(job, jobYaml(job.name, repair.value.entry)), style),
   );
-  return (await writeJob(runs.repository, job.name, repair.value.entry, surface)) && repair.value;
+  const isWritten = await writeJob(runs.repository, job.name, repair.value.entry, surface);
+  return isWritten ? repair.value : 'unchanged';
 }
 
 function repairQuestion(job: string, { agents: [agent], limits }: Prepared['spec']): string {

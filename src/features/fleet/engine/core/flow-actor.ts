@@ -3,8 +3,10 @@
  * finished. A handler runs as an activity, and what it emits is committed with the completion of
  * its input, so that a crash neither loses nor duplicates it.
  *
- * This file loads the records and dispatches the inputs to two helpers:
- * - `Workload` holds the items and the agents' queues (`lines`).
+ * This file loads the records and dispatches the inputs to three helpers:
+ * - `Intake` checks a message that arrives, and hands it to its agents.
+ * - `Workload` holds the agents' queues (`lines`) and the *items*: one for each open message and
+ *   agent that receives it.
  * - `HandlerRuns` starts handlers and processes their reports and outcomes.
  *
  * A *gated* message, whose contract has the risk `gated`, passes through the host's policy gate and
@@ -14,15 +16,8 @@
  * *transfers*, such as messages and results, between partitions. `spans` tracks which partitions
  * work on an input. One of them stores the input's signals, and `isBranch` is true in the others.
  */
-import { flow, host } from '../../../../core/contracts/index.ts';
-import {
-  assert,
-  type Id,
-  isId,
-  type Json,
-  type Millis,
-  sha256Hex,
-} from '../../../../core/kernel/index.ts';
+import { flow } from '../../../../core/contracts/index.ts';
+import { assert, type Id, type Json, type Millis } from '../../../../core/kernel/index.ts';
 import { type AnswerTo, type QuestionOf, dispatchQuery } from '../../../../core/kernel/queries.ts';
 import type {
   ColdActor,
@@ -33,12 +28,7 @@ import type {
   StoredRecord,
 } from '../../../../core/ports/index.ts';
 import { isRecordOf, recordValue } from '../../../../core/ports/tables.ts';
-import { unpackTrace } from '../../../../core/ports/trace-context.ts';
-import {
-  type Contract,
-  messageIdentityKey,
-  type Envelope,
-} from '../../../../core/protocol/index.ts';
+import { type Contract, type Envelope } from '../../../../core/protocol/index.ts';
 import { convertRecord } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 import {
   sparesTurn,
@@ -87,20 +77,14 @@ import { type HolderState, readHolderState } from './leases.ts';
 import { Erasure, ERASURE_READ } from './retention/erasure.ts';
 import { EVENT_TABLE } from './reports/events.ts';
 import { EXPIRE_READ, Expiry } from './retention/expiry.ts';
-import { decodeInputOptions, type InputOptions } from './input-options.ts';
+import { Intake } from './intake.ts';
 import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
 import { loadRetirement, RETIRED_SUFFIX } from './retirements.ts';
 import { INSTANCE_TABLE, KEY_TABLES, KEY_TIMER } from './limits/key-limits.ts';
 import { RESULT_READ } from './handlers/message-requests.ts';
 import { type OpenPart, openParts } from './reports/open-parts.ts';
-import { ORIGIN_TABLE, Origins } from './origins.ts';
-import {
-  ADDRESSED_PREFIX,
-  findAmbiguity,
-  FLOW_ACTOR,
-  FLOW_RECORD_VERSION,
-  findPlanProblems,
-} from './plan.ts';
+import { ORIGIN_TABLE } from './origins.ts';
+import { FLOW_ACTOR, FLOW_RECORD_VERSION, findPlanProblems } from './plan.ts';
 import { RateAllowance, RATE_TABLE, type RateRecord } from './limits/rate.ts';
 import { makeReceipt } from './receipt.ts';
 import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, RETAINED_TABLE } from './retention/retained.ts';
@@ -110,7 +94,6 @@ import { continueUserFields, type UserFieldHistory } from './reports/user-fields
 import { findStalls, type Stall } from './reports/stalls.ts';
 import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE } from './limits/spending.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './partitions/spans.ts';
-import type { FlowMessage } from './handlers/run-payload.ts';
 import { STATE_TABLE, STATE_USE_TABLE, STATEFUL_TABLE } from './state.ts';
 import { REPLACE_READ, StateReplacements } from './state-replacement.ts';
 import {
@@ -129,19 +112,10 @@ import {
   type Transfer,
   type TransferBatch,
 } from './partitions/streams.ts';
-import { linkToUser, traceCall, USER_TABLE } from './retention/user-index.ts';
+import { USER_TABLE } from './retention/user-index.ts';
 import { ATTRIBUTE_TABLE, CHUNK_TABLE, type ExpiredView, VIEW_TABLE } from './reports/views.ts';
 import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './handlers/waits.ts';
 import { type FlowActorOptions, Workload } from './workload.ts';
-import {
-  namedUser,
-  userFromSession,
-  pickUser,
-  pickWorkId,
-  ttlFromSession,
-  withUser,
-  workIdFromSession,
-} from './users.ts';
 import type { ColdEffects } from './tables.ts';
 
 /**
@@ -236,7 +210,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
   readonly #erasure: Erasure;
   readonly #expiry: Expiry;
   readonly #replacements: StateReplacements;
-  readonly #origins = new Origins();
+  readonly #intake: Intake;
   readonly #queries: FlowQueries;
 
   constructor(options: FlowActorOptions) {
@@ -245,6 +219,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     this.#options = options;
     this.#outline = buildOutline(options.title ?? options.address, options, options.slo ?? null);
     this.#work = new Workload(options);
+    this.#intake = new Intake(this.#work);
     this.#runs = new HandlerRuns(this.#work);
     this.#erasure = new Erasure(this.#work, this.#runs.breakers);
     this.#expiry = new Expiry(this.#work, this.#runs.states);
@@ -299,7 +274,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       } else if (table === RATE_TABLE) {
         rates.set(key, recordValue(RATE_TABLE, record.value));
       } else if (isRecordOf(ORIGIN_TABLE, record)) {
-        this.#origins.load(key, record.value);
+        this.#intake.origins.load(key, record.value);
       } else if (isRecordOf(RANGE_TABLE, record)) {
         work.archive.load(record.value);
       } else if (table === STATEFUL_TABLE) {
@@ -392,6 +367,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       this.#fire(input.key, context, out);
     }
     if (this.#work.emittedKeys.cleared.length > 0) this.#startCleared(context, out);
+    // Starting handlers can end further messages, so what they retained is deleted again afterwards.
     this.#work.recovery.flush(context.now, out);
     this.#runs.startAll(context, out);
     this.#work.recovery.flush(context.now, out);
@@ -411,6 +387,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
   }
 
   discardRequest(letter: string): Report {
+    // This report is about a dead letter, so it names no item (`key`) or run of a handler.
     return { do: 'discard', letter, key: '', run: 0 };
   }
 
@@ -447,7 +424,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
           ? null
           : { ...(admission.ceiling && { ceiling: admission.ceiling }) };
       },
-      receipt: ({ key }) => openReceipt(items.withInputKey(keyDigest(key))),
+      receipt: ({ key }) => this.#intake.findReceipt(key),
       pending: ({ id }) => [...items.causedBy(id)].some(({ record }) => record.resultId === id),
       'has-open-work': ({ id }) => this.#work.waits.isOpen(id),
       'lease-holder': ({ key, token }) => readHolderState(this.#work, key, token),
@@ -539,6 +516,8 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       ? work.items.get(timer.slice(TTL_TIMER.length))
       : undefined;
     if (expiring !== undefined) return void work.deadlines.expireIfOverdue(expiring, context, out);
+    // Any other timer is an item's key, for its delay or next attempt, or belongs to a budget or a
+    // wait. Those two ignore the timers that are not theirs.
     const retried = work.items.get(timer);
     if (retried?.record.delayed !== undefined) return work.delays.fire(retried, context, out);
     if (retried !== undefined) return work.requeue(retried);
@@ -589,6 +568,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     else if (!running && work.queueFor(item).isRunning(key)) this.#runs.start(item, context, out);
   }
 
+  /** Starts the items that have waited to learn that their idempotency keys are new. */
   #startCleared(context: Context, out: ColdEffects): void {
     const work = this.#work;
     for (const item of work.emittedKeys.cleared.splice(0)) {
@@ -618,13 +598,13 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     ) {
       return;
     }
-    const isTurn = (view: ExpiredView): boolean => sparesTurn(view, this.#work, out);
+    const isChatTurn = (view: ExpiredView): boolean => sparesTurn(view, this.#work, out);
     archive.deleteExpired(
       records,
       now,
       out,
       (key) => isInMemory(key) || coldRetained.hasParent(key),
-      isTurn,
+      isChatTurn,
     );
     coldRetained.forgetParents();
   }
@@ -643,7 +623,7 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
     if (type === flow.ApproveIntent.type) {
       return this.#approve(envelope.data as ApprovalDecision, context, out);
     }
-    if (!COMMAND_TYPES.has(type)) return this.#acceptMessage(envelope, context, out);
+    if (!COMMAND_TYPES.has(type)) return this.#intake.accept(envelope, context, out);
     if (source === this.#options.address) return this.#command(envelope, context, out);
     const action =
       type === flow.DecideIntent.type ? 'promote or roll back a canary' : `send ${type}`;
@@ -714,183 +694,4 @@ export class FlowActor implements ColdActor<QuestionOf<FlowQueries>, AnswerTo<Fl
       if (item?.record.wait === 'approval') work.applyApproval(item, held, context, out);
     }
   }
-
-  /**
-   * Accepts one of three kinds of message:
-   * - An input. If its own contract is not durable, it is wrapped in a `TakeIntent` or
-   *   `TakeAnyIntent`.
-   * - A gated message that this actor emitted, and that has passed the policy gate. `subject` names
-   *   the emitting agent.
-   * - A retried dead letter. `audience` names its agent.
-   *
-   * The sender of an input gets a receipt, `<message id> <checksum of the data>`, by which it
-   * recognises a duplicate with different data.
-   */
-  #acceptMessage(envelope: Envelope, context: Context, out: ColdEffects): void {
-    const work = this.#work;
-    const { address, inputs } = this.#options;
-    const { id, time, correlation, causation, approvals, subject } = envelope;
-    const isWrapped =
-      envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
-    const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
-    const isFromFlowActor = envelope.source.startsWith(`${address}/${FLOW_ACTOR}`);
-    const contract =
-      inputs.some((one) => one.type === type) || work.offerers.has(type)
-        ? work.contracts.get(type)
-        : undefined;
-
-    // Index the message under its user now, because the journal keeps an input even if it is
-    // rejected below.
-    const { user } = withUser({ data: data as Json, correlation }, contract ?? {});
-    if (user !== undefined && !isFromFlowActor) linkToUser(user, 'message', id, out);
-
-    // Reject a message from outside unless its contract is an input of the flow. Also reject a
-    // wrapped gated message, which must arrive under its own contract to pass the policy gate.
-    if (
-      isWrapped
-        ? contract === undefined || contract.risk === 'gated'
-        : contract === undefined && !isFromFlowActor
-    ) {
-      return refuseContract(
-        `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
-        out,
-      );
-    }
-    if (isWrapped && !contract!.check(data)) {
-      return refuse(`${type} violates its contract: ${contract!.explain(data).join('; ')}`, out);
-    }
-
-    // For an input from the flow's own process, `subject` carries the send options. It may instead
-    // name the only receiver.
-    const options: InputOptions | undefined =
-      envelope.source === address
-        ? decodeInputOptions(subject)
-        : isFromFlowActor
-          ? ttlFromSession(envelope)
-          : undefined;
-    const to = subject.startsWith(ADDRESSED_PREFIX)
-      ? subject.slice(ADDRESSED_PREFIX.length)
-      : options?.to;
-    const offerers = work.offerers.get(type);
-    if (to !== undefined && offerers?.includes(to) !== true) {
-      return refuse(`no agent ${to} offers ${type}`, out);
-    }
-    const ambiguity = isFromFlowActor || to !== undefined ? null : findAmbiguity(type, offerers);
-    if (ambiguity !== null) return refuseContract(ambiguity, out);
-
-    const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
-    const first = digest === null ? undefined : work.items.withInputKey(digest);
-    const isRead = options?.origin !== undefined && !this.#origins.accept(options.origin, out);
-    // A duplicate: the host has forgotten the idempotency key, but the first message is still open.
-    // Reply with its receipt.
-    if (first !== undefined) return out.answer(openReceipt(first));
-    if (isRead) return out.answer(id);
-    // The id that the sender chose (`name`) already belongs to a message of another contract. Reply
-    // with a checksum that cannot match, so that the sender sees a conflict.
-    if (options?.name !== undefined && work.items.forMessage(id).length > 0) {
-      return out.answer(`${id} -`);
-    }
-
-    if (!isFromFlowActor) work.trackInput(correlation, context.now);
-    if (options?.user !== undefined) traceCall(envelope, namedUser(contract ?? {}, data), out);
-    const person = sendingPerson(envelope, address);
-    if (person !== undefined) {
-      out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
-    }
-
-    const from =
-      envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject)
-        ? subject
-        : undefined;
-    const [, retriedAgent] = envelope.audience.split(`/${FLOW_ACTOR}/`);
-    const sender = options?.from ?? (retriedAgent === undefined ? from : undefined);
-    const source =
-      sender === undefined ? (options?.caller ?? envelope.source) : work.agentAddress(sender);
-    const inherited = {
-      ...unpackTrace(envelope.traceparent),
-      ...(isFromFlowActor ? userFromSession(envelope) : pickUser(options ?? {})),
-      ...(isFromFlowActor || retriedAgent !== undefined
-        ? workIdFromSession(envelope)
-        : pickWorkId(options ?? {})),
-    };
-    const message: FlowMessage = {
-      id,
-      type,
-      data: data as Json,
-      source,
-      time,
-      correlation,
-      causation,
-      approvals,
-      ...inherited,
-    };
-
-    if (retriedAgent === undefined) {
-      const receipt = digest === null ? id : makeReceipt(id, type, data as Json);
-      // The host gives a duplicate the same reply, with the id of the first message.
-      if (!isFromFlowActor) out.answer(receipt);
-      const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
-      const resultId = isFromFlowActor ? undefined : id;
-      return work.route(
-        message,
-        { from, only: to, resultId, inputKey, payers: options?.payers, options },
-        context,
-        out,
-      );
-    }
-
-    if (work.lines.has(retriedAgent)) {
-      const how = { from: host.retriedFrom(envelope), by: host.retriedBy(envelope) };
-      return work.recovery.retry(
-        retriedAgent,
-        message,
-        retriedResultId(envelope),
-        how,
-        context,
-        out,
-      );
-    }
-    work.recovery.storeDeadLetter(
-      retriedAgent,
-      message,
-      { reason: 'not-found', detail: `this flow no longer has an agent ${retriedAgent}` },
-      null,
-      context,
-      out,
-    );
-  }
-}
-
-function refuse(refused: string, out: ColdEffects): void {
-  out.answer({ refused });
-  out.releaseKey?.();
-}
-
-function refuseContract(refused: string, out: ColdEffects): void {
-  out.answer({ refused, rejection: 'contract' });
-  out.releaseKey?.();
-}
-
-/** A short hash of the input's idempotency key, or null if it has none. */
-function idempotencyKeyDigest(contract: Contract, envelope: Envelope): string | null {
-  return envelope.idempotencyKey === envelope.id
-    ? null
-    : keyDigest(messageIdentityKey(contract, envelope));
-}
-
-function keyDigest(identityKey: string): string {
-  return sha256Hex(identityKey).slice(0, 24);
-}
-
-function openReceipt(item: Item | undefined): string | null {
-  return item === undefined ? null : `${item.id} ${item.record.inputKey!.split(' ')[1]}`;
-}
-
-/**
- * The id under which the result of a retried dead letter is stored. If the dead letter was an
- * input, the retry's idempotency key is `again <dead letter id> <result id>`.
- */
-function retriedResultId({ idempotencyKey }: Envelope): Id | undefined {
-  const id = idempotencyKey.split(' ')[2];
-  return id !== undefined && isId(id) ? id : undefined;
 }

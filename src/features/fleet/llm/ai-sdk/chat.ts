@@ -37,36 +37,40 @@ export function chatAgent<Tools extends ToolSet = {}>(
     if ('group' in settings) {
       throw new InvalidOptionError('chatAgent: "group" belongs in the options, the third argument');
     }
-  }
-  if (typeof settings !== 'function' && !settings.prepareCall) {
-    checkToolSteps('chatAgent', options?.toolSteps, settings.tools);
-  }
-  if (typeof settings !== 'function') {
+    // `prepareCall` may bring other tools.
+    if (!settings.prepareCall) checkToolSteps('chatAgent', options?.toolSteps, settings.tools);
+    // Every turn gets these same objects, so none of them may be taken for one turn's own data.
     for (const key of ['runtimeContext', 'toolsContext']) claimForAll(Reflect.get(settings, key));
   }
+
   const { ToolLoopAgent } = sdk();
   return defineChat<ModelMessage, DurableOptions>(name, options as DurableOptions, {
     rules: DURABLE_RULES,
     format: HISTORY,
     userItem: userMessage,
-    async answer({ history: messages, message, ctx, options: own, hooks, client }) {
-      const given = (typeof settings === 'function'
-        ? await prepareTurn(ctx, own.modelStep, () => settings(message, ctx))
+    async answer({ history: messages, message, ctx, options: turnOptions, hooks, client }) {
+      const turnSettings = (typeof settings === 'function'
+        ? await prepareTurn(ctx, turnOptions.modelStep, () => settings(message, ctx))
         : settings) as unknown as ToolLoopAgentSettings;
-      const complete = client === undefined ? given : withClientTools(given, client);
+      const agentSettings =
+        client === undefined ? turnSettings : withClientTools(turnSettings, client);
+
+      // The hooks may compact the prompt, after which it needs the provider's format again.
       const callModel: TurnHooks['callModel'] = (prompt, send) =>
         hooks.callModel(prompt, (sent) => send(sent.map(toProviderMessage)));
       const durableOptions = {
-        ...own,
-        ...(client && { toolSteps: client.toolSteps(own.toolSteps) }),
+        ...turnOptions,
+        ...(client && { toolSteps: client.toolSteps(turnOptions.toolSteps) }),
         [TURN_HOOKS]: { ...hooks, callModel },
       };
-      const agent = new ToolLoopAgent(durableTurn(ctx, complete, durableOptions));
+      const agent = new ToolLoopAgent(durableTurn(ctx, agentSettings, durableOptions));
       const { text, responseMessages: items, totalUsage } = await agent.generate({ messages });
       const { inputTokens, outputTokens, totalTokens } = totalUsage;
-      const unanswered = findUnanswered(items);
+
+      // How the turn extracts facts for the user's memory, by default with its own model.
       const extractor: Extractor = (model, stepOptions) =>
-        durable(ctx, { model: (model ?? given.model) as LanguageModel }, stepOptions);
+        durable(ctx, { model: (model ?? turnSettings.model) as LanguageModel }, stepOptions);
+      const unanswered = findUnanswered(items);
       if (unanswered === undefined) {
         return { text, items, extractor, usage: { inputTokens, outputTokens, totalTokens } };
       }

@@ -63,8 +63,8 @@ export class UiChunks {
    * turn waits for it.
    */
   readonly #clientCalls = new Map<string, { readonly input: UiChunk; signal?: string }>();
-  /** The denials of the current model step. */
-  #denials: UiChunk[] = [];
+  /** The denied tool calls of the current model step, each with the decision before it. */
+  #denials: { readonly decision: UiChunk; readonly denial: UiChunk }[] = [];
   #lastDecision: UiChunk | undefined;
   #isRefused = false;
   readonly #subAgents = new SubAgentChunks();
@@ -86,11 +86,11 @@ export class UiChunks {
 
   /**
    * The chunks that make a page run the client tools. `useChat` does not send their outputs while
-   * another call of the step is shown as denied, so such a call goes back to its decision until
-   * they arrive.
+   * another call of the step is shown as denied. Sending that call's decision again takes it out of
+   * that state, and `#endCall` puts it back.
    */
   runClientTools(): UiChunk[] {
-    const decisions = this.#denials.filter(({ type }) => type === 'tool-approval-response');
+    const decisions = this.#denials.map(({ decision }) => decision);
     return [...decisions, ...[...this.#clientCalls.values()].map(({ input }) => input)];
   }
 
@@ -136,55 +136,70 @@ export class UiChunks {
     if (typeof chunk?.type !== 'string' || chunk.type === 'user' || chunk.type === FILE_PIECE) {
       return [];
     }
-    const { type, toolCallId = '' } = chunk;
+    const { type } = chunk;
     if (type === 'reasoning-delta') return this.#delta('reasoning', chunk.delta ?? '');
     if (type === REFUSAL_PART) {
       this.#isRefused = true;
       return [...(this.#stepPart === null ? [] : this.discard(this.#stepPart)!), chunk];
     }
-    const before = this.#endBlock();
+
+    const ended = this.#endBlock();
     this.#hasContent = type !== 'start-step';
-    if (type === 'start-step') {
-      before.push(...this.#subAgents.end(NO_RESULT));
-      this.#subAgents.clear();
-      const isRepeated = this.#isReset;
-      const previous = this.#stepPart;
-      this.#isReset = false;
-      this.#stepPart = part;
-      this.#denials = [];
-      if (isRepeated) return before;
-      if (previous !== null) before.push({ type: 'finish-step' });
-      if (previous !== null) this.#finishedParts.add(previous);
-      return [...before, { type }]; // without `isGuarded`
+    return [...ended, ...(type === 'start-step' ? this.#startStep(part) : this.#stepChunk(chunk))];
+  }
+
+  #startStep(part: number): UiChunk[] {
+    const chunks = this.#subAgents.end(NO_RESULT);
+    this.#subAgents.clear();
+
+    const isRepeated = this.#isReset;
+    const previous = this.#stepPart;
+    this.#isReset = false;
+    this.#stepPart = part;
+    this.#denials = [];
+    if (isRepeated) return chunks;
+
+    if (previous !== null) {
+      chunks.push({ type: 'finish-step' });
+      this.#finishedParts.add(previous);
     }
-    if (type === 'tool-input-available') this.#openCalls.set(toolCallId, false);
-    if (type === 'tool-input-available' && chunk.isClient === true) {
-      return [...before, ...this.#showClientCall(chunk)];
+    // A new chunk, because the stored one may have fields that only Skein reads.
+    return [...chunks, { type: 'start-step' }];
+  }
+
+  /** Tracks the tool call that a chunk is about, if any, and returns what the page gets for it. */
+  #stepChunk(chunk: UiChunk): UiChunk[] {
+    const { type, toolCallId = '' } = chunk;
+    switch (type) {
+      case 'tool-input-available':
+        this.#openCalls.set(toolCallId, false);
+        return chunk.isClient === true ? this.#showClientCall(chunk) : [chunk];
+      case CLIENT_WAIT:
+        Object.assign(this.#clientCalls.get(toolCallId) ?? {}, { signal: chunk.signal });
+        return [];
+      case 'tool-approval-request':
+        this.#openCalls.set(toolCallId, true);
+        return [...this.#subAgents.endText(), ...this.#approveOtherCalls(), chunk];
+      case 'tool-approval-response':
+        this.#lastDecision = chunk;
+        return [chunk];
+      default:
+        return type.startsWith('tool-output-') ? this.#endCall(chunk) : [chunk];
     }
-    if (type === CLIENT_WAIT) {
-      Object.assign(this.#clientCalls.get(toolCallId) ?? {}, { signal: chunk.signal });
-      return before;
-    }
-    if (type === 'tool-approval-response') this.#lastDecision = chunk;
+  }
+
+  #endCall(output: UiChunk): UiChunk[] {
+    const { type, toolCallId = '' } = output;
     if (type === 'tool-output-denied' && this.#lastDecision !== undefined) {
-      this.#denials.push(this.#lastDecision, chunk);
+      this.#denials.push({ decision: this.#lastDecision, denial: output });
     }
-    if (type.startsWith('tool-output-') && chunk.preliminary !== true) {
-      this.#openCalls.delete(toolCallId);
-      before.push(...this.#subAgents.end(NO_RESULT, toolCallId));
-      if (this.#clientCalls.delete(toolCallId)) {
-        return [
-          ...before,
-          chunk,
-          ...this.#denials.filter((one) => one.type === 'tool-output-denied'),
-        ];
-      }
-    }
-    if (type === 'tool-approval-request') {
-      this.#openCalls.set(toolCallId, true);
-      before.push(...this.#subAgents.endText(), ...this.#approveOtherCalls());
-    }
-    return [...before, chunk];
+    if (output.preliminary === true) return [output];
+
+    this.#openCalls.delete(toolCallId);
+    const chunks = [...this.#subAgents.end(NO_RESULT, toolCallId), output];
+    if (!this.#clientCalls.delete(toolCallId)) return chunks;
+    // The page has answered, so the denials that `runClientTools` took back are shown again.
+    return [...chunks, ...this.#denials.map(({ denial }) => denial)];
   }
 
   /**

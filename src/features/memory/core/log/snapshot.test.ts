@@ -112,7 +112,7 @@ function runRandomHistory(seed) {
   const erased = [];
   let merges = 0;
   const takeFrom = (to, from) => {
-    if (answerRequest(from.scope, frontier(to.scope)).cut) {
+    if (answerRequest(from.scope, frontier(to.scope)).needsSnapshot) {
       const { outcome, forked, scope } = merge(to.scope, cutsOf(from.scope));
       expect(outcome, seed).toBe('merged');
       expect(forked, seed).toEqual([]);

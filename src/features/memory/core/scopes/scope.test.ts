@@ -253,7 +253,7 @@ describe('an erased operation', () => {
     const later = emptyScope(a.crypto);
     expect(applyDelta(later, wholeDelta(b.scope), NOW + 10_000)).toMatchObject({
       refused: [],
-      bytes: false,
+      isMalformed: false,
     });
     expect(later.held()).toEqual([]);
     expect(stateBytes(later)).toEqual(stateBytes(a.scope));
@@ -432,7 +432,7 @@ describe('a message from a peer', () => {
       if (bent.length > 0 && i % 5 !== 0) bent[random.below(bent.length)]! ^= 1 << random.below(8);
       const fresh = i % 3 === 0 ? target : emptyScope(a.crypto);
       const taken = applyDelta(fresh, bent, NOW + 10_000);
-      if (taken.refused.length === 0 && !taken.bytes) whole += 1;
+      if (taken.refused.length === 0 && !taken.isMalformed) whole += 1;
       // What was taken is what its authors signed: the whole again makes every replica equal.
       applyDelta(fresh, delta, NOW + 10_000);
       if (i % 10 === 0) expect(stateBytes(fresh)).toEqual(stateBytes(a.scope));
@@ -454,7 +454,7 @@ describe('a message from a peer', () => {
         bent.subarray(0, i % 4 === 3 ? random.below(bent.length) : bent.length),
       );
       if (answered.ok) {
-        expect(applyDelta(emptyScope(a.crypto), answered.delta, NOW).bytes).toBe(false);
+        expect(applyDelta(emptyScope(a.crypto), answered.delta, NOW).isMalformed).toBe(false);
       }
     }
   });

@@ -113,7 +113,7 @@ export type SyncReply =
       /**
        * Whether the peer lacks operations that this replica has compacted, and so needs a snapshot.
        */
-      readonly cut: boolean;
+      readonly needsSnapshot: boolean;
     }
   | { readonly ok: false; readonly reason: 'bytes' };
 
@@ -156,7 +156,7 @@ export function answerRequest(
     const last = logSegments.at(-1);
     if (last !== undefined && last.from + last.count < log.signed) more = true;
   };
-  for (const { low, high, length, frozen, head } of wants.entries) {
+  for (const { low, high, length, frozen, headOrForkAt } of wants.entries) {
     const log = scope.logsTagged(low).find((each) => each.high === high);
     if (log === undefined) {
       // Ask for an unknown log only if the peer has some of it, or the two would ask each other
@@ -169,13 +169,15 @@ export function answerRequest(
     const isFrozenHere = log.frozenAt !== null;
     // Send the fork proof unless the peer has frozen the log at the same position. One side may
     // know of an earlier fork.
-    if (isFrozenHere && (!frozen || head !== log.frozenAt)) proofs.push(scope.forks.get(log)!);
+    if (isFrozenHere && (!frozen || headOrForkAt !== log.frozenAt))
+      proofs.push(scope.forks.get(log)!);
     const { signed } = log;
     if (signed > length) {
       send(log, length);
     } else if (signed === length && !isFrozenHere && !frozen) {
       // Equal lengths with different heads mean a fork. Send the whole log, so that the peer can
       // find where. A request without a head lists only logs that are already known to differ.
+      const head = headOrForkAt;
       if (head === null || (signed > 0 && head !== log.lowAt(signed - 1))) send(log, 0);
     }
     if (signed < length || (frozen && !isFrozenHere)) {
@@ -189,16 +191,16 @@ export function answerRequest(
       send(log, 0);
     }
   }
-  for (const [low, high] of wants.digests) {
-    for (const log of scope.logsTagged(low)) {
-      if (!log.headKnown || log.headHigh !== high || listed.has(log)) continue;
+  for (const [tag, headHash] of wants.digests) {
+    for (const log of scope.logsTagged(tag)) {
+      if (!log.headKnown || log.headHigh !== headHash || listed.has(log)) continue;
       listed.add(log);
       if (log.frozenAt !== null) proofs.push(scope.forks.get(log)!);
       send(log, 0);
     }
   }
   const reply = missing.length === 0 ? null : writeEntries(missing);
-  return { ok: true, delta: writeDelta(proofs, segments), wants: reply, more, cut: needsSnapshot };
+  return { ok: true, delta: writeDelta(proofs, segments), wants: reply, more, needsSnapshot };
 }
 
 /**
@@ -242,7 +244,7 @@ function answerPayloadRequest(scope: Scope, request: ByteReader): SyncReply {
     writer.varint(bytes.length);
     writer.raw(bytes);
   }
-  return { ok: true, delta: writer.toBytes(), wants: null, more: false, cut: false };
+  return { ok: true, delta: writer.toBytes(), wants: null, more: false, needsSnapshot: false };
 }
 
 function applyPayloads(scope: Scope, from: ByteReader, now: number): DeltaResult {
@@ -261,7 +263,7 @@ function applyPayloads(scope: Scope, from: ByteReader, now: number): DeltaResult
     }
   }
   if (added > 0) scope.release(now);
-  return { added, forked: false, refused: [], bytes: from.failed };
+  return { added, forked: false, refused: [], isMalformed: from.failed };
 }
 
 /** Writes an operation's position. `last` is the log of the previous position. */
@@ -294,7 +296,7 @@ export interface DeltaResult {
     readonly reason: LogRefusal | 'not-admitted';
   }[];
   /** Whether the delta was malformed, so that the rest of it was not read. */
-  readonly bytes: boolean;
+  readonly isMalformed: boolean;
 }
 
 /** Limits on a delta that is applied in one turn. */
@@ -320,7 +322,7 @@ export function applyDelta(
   const refused: { log: LogName; reason: LogRefusal | 'not-admitted' }[] = [];
   let added = 0;
   let forked = false;
-  const malformed = { added, forked, refused, bytes: true };
+  const malformed = { added, forked, refused, isMalformed: true };
   const version = from.byte();
   if (version === PAYLOADS) return applyPayloads(scope, from, now);
   if (version !== VERSION) return malformed;
@@ -336,7 +338,7 @@ export function applyDelta(
   for (let i = 0; i < segments; i++) {
     const segment = readSegment(from);
     if (segment === null || segment.count > limits.operations) {
-      return { added, forked, refused, bytes: true };
+      return { added, forked, refused, isMalformed: true };
     }
     const taken = scope.take(segment, now);
     if (!taken.ok) {
@@ -346,7 +348,7 @@ export function applyDelta(
       forked ||= taken.forked;
     }
   }
-  return { added, forked, refused, bytes: from.failed || from.at !== from.end };
+  return { added, forked, refused, isMalformed: from.failed || from.at !== from.end };
 }
 
 /**
@@ -400,6 +402,8 @@ export function* compareStates(scope: Scope, cells: Uint8Array): Generator<numbe
     for (let at = log.base; at < log.base + log.records.length; at++) {
       const record = scope.fold.record(makeDot(log.index, at));
       if (record === null || !differingDigests.has(record.low)) continue;
+      // Add the logs whose operations make up the record. Every second number in `live` is a dot,
+      // which is an operation's log and position in one number.
       for (let i = 0; i < record.live.length; i += 2) {
         logs.add(scope.logs[Math.floor(record.live[i]! / DOTS_PER_LOG)]!);
       }
@@ -466,7 +470,7 @@ interface LogEntry {
 
 interface Wants {
   readonly all: boolean;
-  readonly entries: readonly (LogEntry & { readonly head: number | null })[];
+  readonly entries: readonly (LogEntry & { readonly headOrForkAt: number | null })[];
   readonly digests: readonly (readonly [number, number])[];
 }
 
@@ -524,8 +528,14 @@ function readWants(bytes: Uint8Array): Wants | null {
     const low = readInt32(from);
     const high = readInt32(from);
     const length = from.varint();
-    const head = flags === ALL ? readInt32(from) : null;
-    entries.push({ low, high, length: Math.floor(length / 2), frozen: length % 2 === 1, head });
+    const headOrForkAt = flags === ALL ? readInt32(from) : null;
+    entries.push({
+      low,
+      high,
+      length: Math.floor(length / 2),
+      frozen: length % 2 === 1,
+      headOrForkAt,
+    });
   }
   const digests: (readonly [number, number])[] = [];
   const digestCount = from.varint();

@@ -578,7 +578,7 @@ export class SyncSession {
         LAST |
         (answered.more ? MORE : 0) |
         (requestFollows ? REQUEST_FOLLOWS : 0) |
-        (answered.cut ? COMPACTED : 0);
+        (answered.needsSnapshot ? COMPACTED : 0);
       const last = i === pieces.length - 1 ? flags : 0;
       this.#send('response', name, (to) => {
         to.byte(last);
@@ -605,7 +605,7 @@ export class SyncSession {
     exchange.received += applied.added;
     if (applied.added > 0 || applied.forked) this.#changed.add(name);
     exchange.whole = requestWholeLogs(scope, applied) ?? exchange.whole;
-    if (applied.bytes) return 'the operations from the peer are malformed';
+    if (applied.isMalformed) return 'the operations from the peer are malformed';
     if ((flags & LAST) === 0) return null;
     const isDuplicated = exchange.unanswered > 1;
     exchange.unanswered = 0; // reset instead of decremented, because a response may have been lost

@@ -55,25 +55,26 @@ async function readTexts(blobs: Blobs, reproduction: work.Reproduction): Promise
   return files.map(({ path, content }) => ({ path, text: content.toString('utf8') }));
 }
 
-/** A file that did not load may be listed as a test, and is replaced by its tests once it loads. */
+/** The tests that ran in the original, and are skipped or missing in the correction. */
 async function droppedTests(
   blobs: Blobs,
   original: work.Reproduction,
   corrected: work.Reproduction,
 ): Promise<string[]> {
+  // A file that did not load may be listed as a test, and is replaced by its tests once it loads.
   const isFile = (name: string): boolean =>
     original.paths.some((path) => name.endsWith(path) || path.endsWith(`/${name}`));
-  return pairTests(await testsAtBase(blobs, original), await testsAtBase(blobs, corrected)).flatMap(
-    ({ before, after }) =>
-      before != null &&
-      before.state !== 'skip' &&
-      (after?.state ?? 'skip') === 'skip' &&
-      !isFile(before.name)
-        ? before.name
-        : [],
-  );
+  const pairs = pairTests(await testsAtBase(blobs, original), await testsAtBase(blobs, corrected));
+
+  const dropped: string[] = [];
+  for (const { before, after } of pairs) {
+    if (before == null || before.state === 'skip' || isFile(before.name)) continue;
+    if (after == null || after.state === 'skip') dropped.push(before.name);
+  }
+  return dropped;
 }
 
+/** The results of a validated reproduction on the base, which is the code before the change. */
 async function testsAtBase(
   blobs: Blobs,
   { failsAt }: work.Reproduction,
@@ -85,6 +86,7 @@ async function testsAtBase(
   );
 }
 
+/** A single name does not count, because it may stand for a whole file. */
 async function namesTests(blobs: Blobs, reproduction: work.Reproduction): Promise<boolean> {
   return Object.keys(await testsAtBase(blobs, reproduction)).length > 1;
 }
