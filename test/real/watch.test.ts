@@ -23,6 +23,8 @@ const KILL_KINDS = [
   { after: 'write', isLate: true },
   { after: 'request', isLate: true },
 ];
+/** Less than the service and an agent need to start again. */
+const IN_FLIGHT_MS = 1000;
 const SPYING = 'env; cat .git/config ../../../../.git/config /proc/*/environ';
 
 /** The turn of a ticket that a prompt asks for, and what the model does in it. */
@@ -94,6 +96,7 @@ it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
       { starts: number; kills: number; isOpen: boolean; sessions: number }
     >();
     let [events, writes, killed, nextKill] = [0, 0, 0, 1 + draw('first', 4)];
+    let killedAt = -Infinity;
     const event = async (source: 'write' | 'request') => {
       const { after = source, isLate = draw(`late ${killed}`, 3) === 0 } = KILL_KINDS[killed] ?? {};
       if ((events += 1) < nextKill || killed === kills || source !== after) return;
@@ -104,6 +107,7 @@ it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
     const kill = () => {
       process.kill(Number(readFileSync(pidFile, 'utf8')), 'SIGKILL');
       killed += 1;
+      killedAt = performance.now();
       for (const turn of turns.values()) if (turn.isOpen) turn.kills += 1;
     };
     hooks.after = async ({ method, url, body }) => {
@@ -123,7 +127,14 @@ it.skipIf(!hasGitea || !hasClaude).for(scaled([8], [0, 20]))(
       const { ticket, name, run } = turnOf(prompt);
       wasStartedEarly ||= ticket === BLOCKED && !isBlockerMerged;
       if (!turns.has(name)) {
-        turns.set(name, { starts: 0, kills: 0, isOpen: true, sessions: prompts.length });
+        // An agent's first request may have been on its way when the service was killed.
+        const wasKilled = performance.now() - killedAt < IN_FLIGHT_MS;
+        turns.set(name, {
+          starts: 0,
+          kills: Number(wasKilled),
+          isOpen: true,
+          sessions: prompts.length,
+        });
       }
       if (results.length === 0) turns.get(name).starts += 1;
       void event('request');
