@@ -36,6 +36,18 @@ function shop(oldOptions = { user: 'who' }) {
   return fleet({ name: 'shop', agents: [desk, others, cases] });
 }
 
+const Greet = defineContract('greet', Type.Object({ isAnn: Type.Boolean() }));
+const greeting = (who) => ({ who, text: who === 'ann' ? 'Quixobar' : 'Zanzubar' });
+
+/** A fleet in which an agent writes to users, so that no input has their data. */
+function newsletter(oldOptions) {
+  const Old = oldContract(oldOptions);
+  const writer = agent('writer', { offers: [Greet] }, async ({ isAnn }, ctx) => {
+    await ctx.call(Old, greeting(isAnn ? 'ann' : 'bob'));
+  });
+  return fleet({ name: 'shop', agents: [writer, agent('post', { offers: [Old] }, () => 'sent')] });
+}
+
 /** Adds about 1 MB of other users' history for each round, which is an archive block. */
 async function addHistory(app, rounds) {
   for (let batch = 0; batch < rounds * 8; batch++) {
@@ -151,6 +163,28 @@ export function erasureIndexTests(newPlace) {
 
     await expectOnlyAnnErased(place);
   });
+
+  it.each(['an agent', 'a sender without durability'])(
+    'erases and reports a message from %s, whose contract names a user only later',
+    async (from) => {
+      const place = await newPlace();
+      const isFromAgent = from === 'an agent';
+      const earlierOptions = isFromAgent ? {} : { durability: 'ephemeral' };
+      const earlier = await place.open(newsletter(earlierOptions));
+      for (const who of ['ann', 'bob']) {
+        if (isFromAgent) await earlier.call(Greet, { isAnn: who === 'ann' });
+        else await earlier.call(oldContract(earlierOptions), greeting(who));
+      }
+      await earlier.close();
+
+      const app = await place.open(newsletter({ ...earlierOptions, user: 'who' }));
+      const { unreached } = await app.forgetUser('ann');
+
+      expect(unreached).toContainEqual(expect.stringContaining('before the contract named a user'));
+      expect(await place.holders('Quixobar')).toEqual([]);
+      expect(await place.holders('Zanzubar')).not.toEqual([]);
+    },
+  );
 
   it('relies on the index again for the history after a user field has changed', async () => {
     const place = await newPlace();

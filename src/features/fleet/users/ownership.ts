@@ -17,7 +17,14 @@ import type { RecordWrite } from '../../../core/ports/index.ts';
 import { parseRecordValue } from '../../../core/ports/tables.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import type { JournalPartContent } from '../../../runtime/embedded/store/history/journal-parts.ts';
-import { ChargeIntent, FLOW_ACTOR, decodeMessageRecord } from '../engine/core/index.ts';
+import {
+  ChargeIntent,
+  FLOW_ACTOR,
+  type FlowMessage,
+  decodeMessageRecord,
+  OUTPUT_TABLE,
+  PAYLOAD_TABLE,
+} from '../engine/core/index.ts';
 import { findMessageTable } from './tables.ts';
 
 /** Up to this many ids, searching for each is faster than extracting all ids from a text. */
@@ -106,6 +113,19 @@ export function findEnvelope(content: JournalPartContent): Envelope | null {
         ? parseRecordValue(DEAD_TABLE, value).bytes
         : null;
   return text === null ? null : (JSON.parse(text) as Envelope);
+}
+
+/**
+ * The message that a write stores for an agent or as an output. One that an agent has sent may have
+ * no envelope anywhere.
+ */
+export function findStoredMessage(content: JournalPartContent): FlowMessage | null {
+  if (!('write' in content)) return null;
+  const { actor, table, value } = content.write;
+  if (actor !== FLOW_ACTOR || value === null) return null;
+  if (table === PAYLOAD_TABLE) return decodeMessageRecord(JSON.parse(value) as Json);
+  if (table === OUTPUT_TABLE) return (JSON.parse(value) as { message: FlowMessage }).message;
+  return null;
 }
 
 /**

@@ -8,13 +8,16 @@
  * refers to it by hash. A message is *unindexed* if it was stored before its contract declared
  * which field names the user.
  */
+import { flow } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
 import {
   type ExpiryRequest,
   FLOW_ACTOR,
+  type FlowMessage,
   hashStateOwner,
   isKeyedByUser,
+  namedUser,
   PAYLOAD_TABLE,
   REPLACE_READ,
   STATE_TABLE,
@@ -45,6 +48,7 @@ import { entityRequestType } from '../engine/core/entities.ts';
 import type { StoredOutline } from '../inspect/source.ts';
 import {
   findEnvelope,
+  findStoredMessage,
   FEW_IDS,
   idsOfContent,
   idsOfEntry,
@@ -138,7 +142,7 @@ export class UserData {
    */
   readonly ids: Set<string>;
   /**
-   * Set by `rows` when it finds an unindexed message of the user. Whatever such a message produced
+   * Set when a search finds an unindexed message of the user. Whatever such a message produced
    * cannot be traced.
    */
   hasUnindexed = false;
@@ -147,7 +151,7 @@ export class UserData {
   readonly #store: ErasableStore;
   readonly #subject: Subject;
   readonly #fields: Readonly<Record<string, string>>;
-  readonly #causes: ReadonlySet<string>;
+  readonly #causes: Set<string>;
   readonly #states: ReadonlySet<string>;
   /** Caches, by owner, whether a state is linked to the user. */
   readonly #isLinked = new Map<string, boolean>();
@@ -330,7 +334,7 @@ export class UserData {
 
   /**
    * How an input or write relates to the user, or null if it does not. As a side effect, if it has
-   * an envelope that names the user, that message's id is added to `ids`.
+   * a message that names the user, that message's id is added to `ids`.
    */
   relationToUser(content: JournalPartContent): Relation | null {
     if (
@@ -357,6 +361,9 @@ export class UserData {
     if (envelope !== null && !this.ids.has(envelope.id) && this.#namesUser(envelope)) {
       for (const set of [this.ids, this.#relevantIds, this.#historyKeys]) set.add(envelope.id);
     }
+    const message = findStoredMessage(content);
+    if (message !== null && this.#isMislinked(message)) this.#addUnindexed(message);
+
     const relation = this.#relationTo(idsOfContent(content));
     if (relation === 'own') return relation;
     const signal = findSignal(content);
@@ -430,13 +437,36 @@ export class UserData {
   }
 
   #namesUser(envelope: Envelope): boolean {
-    const { type, data, correlation, time } = envelope;
+    const { correlation, time } = envelope;
+    const isWrapped =
+      envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
+    const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
     const field = this.#fields[type];
     const { user } = withUser(
       { data: data as Json, correlation, ...userFromSession(envelope) },
       field === undefined ? {} : { user: field },
     );
     return user !== undefined && time <= this.#subject.at && userHash(user) === this.#subject.user;
+  }
+
+  /** Whether a message names the user, but was stored as another user's or as no one's. */
+  #isMislinked({ type, data, time, user }: FlowMessage): boolean {
+    const field = this.#fields[type];
+    const named = field === undefined ? undefined : namedUser({ user: field }, data);
+    if (named === undefined || named === user) return false;
+    return time <= this.#subject.at && userHash(named) === this.#subject.user;
+  }
+
+  /** Adds what the user index would have for the message: itself, and what has caused it. */
+  #addUnindexed({ id, causation, correlation }: FlowMessage): void {
+    const causes = causation === null ? [] : [causation, correlation];
+    this.hasUnindexed = true;
+    this.ids.add(id);
+    for (const cause of causes) this.#causes.add(cause);
+    for (const related of [id, ...causes]) {
+      this.#relevantIds.add(related);
+      this.#historyKeys.add(related);
+    }
   }
 
   #hasUserInKey({ table, key, value }: Pick<RecordWrite, 'table' | 'key' | 'value'>): boolean {
