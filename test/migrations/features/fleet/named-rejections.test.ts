@@ -14,9 +14,9 @@ const [Claim, Refund, Note] = ['claim', 'refund', 'note'].map((name) =>
 );
 
 /** `noteText` is what the handler makes of the error, which 0.7.0 gave it with the quote. */
-function claims(notes, noteText) {
+function claims(notes, noteText, rejection = QUOTE) {
   const pay = agent('pay', { offers: [Refund] }, () => {
-    throw new NonRetryableError(QUOTE);
+    throw new NonRetryableError(rejection);
   });
   const clerk = agent('clerk', { offers: [Note] }, ({ text }) => String(notes.push(text)));
   const desk = agent('desk', { offers: [Claim] }, async (data, ctx) => {
@@ -42,4 +42,14 @@ it('replays a stored rejection without its author, and repeats no call that quot
 
   expect(await app.result(id)).toMatch(/: rejected by a reviewer$/);
   expect(notes).toEqual([QUOTE, 'filed']);
+});
+
+it("keeps an end user's own comment", async () => {
+  const rejection = 'rejected by chat-user:ann (operator:local/0a1b2c3d): use my other card';
+  const notes = [];
+  const app = await embeddedPlace().open(claims(notes, (why) => why, rejection));
+
+  await app.send(Claim, { text: 'A-17' });
+
+  await expect.poll(() => notes[0]).toMatch(/: use my other card$/);
 });

@@ -4,6 +4,7 @@
  * the same order in every run.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
+import { withoutQuotedStaff } from '../../../../migrations/features/fleet/engine/named-rejections.ts';
 import { COMPENSATIONS, type EndedEntry, ITEMS } from '../core/index.ts';
 import { asFinal } from '../failures.ts';
 import { endOfMicrotasks } from './call-sites.ts';
@@ -25,6 +26,11 @@ export class ResultDelivery {
    * The failed steps and calls that the handler has received since it last started an operation.
    */
   lastFailures: EndedEntry[] = [];
+  /**
+   * Whether this run has received an error in other words than earlier runs, so that the data of
+   * its further operations may differ from what is stored. See `named-rejections.ts`.
+   */
+  hasRewordedError = false;
   readonly #run: ActiveRun;
   readonly #options: ExecutionOptions;
   readonly #timers: HoldBackTimers;
@@ -87,7 +93,9 @@ export class ResultDelivery {
       }
       if (started === undefined || started.state === 'abandoned') continue;
       this.#run.log.undelivered.delete(entry.at);
-      this.#deliver(started, entry);
+      const told = withoutQuotedStaff(entry);
+      this.hasRewordedError ||= told !== entry;
+      this.#deliver(started, told);
       return true;
     }
     return false;

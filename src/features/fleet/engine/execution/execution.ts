@@ -411,7 +411,7 @@ export class Execution {
     if (started.isUncertain === true && !checkNamesakes(this, started, this.#open)) return false;
     if (!this.#signals.noteStart(started)) return false;
 
-    const comparable = this.log.hasRewordedError ? undefined : logged;
+    const comparable = this.#results.hasRewordedError ? undefined : logged;
     const difference = this.#options.replayCheck.check(started, comparable, subject);
     if (difference !== null) {
       this.fail(difference, started);

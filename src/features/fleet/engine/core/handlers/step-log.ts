@@ -8,7 +8,6 @@ import {
   hasComparedInputs,
   ranBesideNamesake,
 } from '../../../../../migrations/features/fleet/engine/core/compared-inputs.ts';
-import { withoutQuotedStaff } from '../../../../../migrations/features/fleet/engine/core/named-rejections.ts';
 import { type OperationEntry, planRewind, type Rewind } from './rewind.ts';
 import { SharedValues } from './shared-values.ts';
 import {
@@ -97,11 +96,6 @@ export class StepLog {
   readonly announced: Map<string, string[]> = new Map();
   /** Whether several branches may start steps of one name after I/O. See `compared-inputs.ts`. */
   hasComparedInputs = false;
-  /**
-   * Whether an error has another text than earlier runs got, so that the data of later operations
-   * may differ. See `named-rejections.ts`.
-   */
-  hasRewordedError = false;
   /** The tags of the operations. */
   readonly tags: Set<string> = new Set();
   /** The names that the handler has passed to `ctx.patched`. */
@@ -290,9 +284,7 @@ export class StepLog {
         logged.endedWith =
           entry.error !== undefined ? 'error' : entry.value !== undefined ? 'value' : 'nothing';
         if (entry.error !== undefined) logged.failedAttempts += 1;
-        logged.ending = withoutQuotedStaff(entry);
-        this.hasRewordedError ||= logged.ending !== entry;
-        this.undelivered.set(entry.at, logged.ending);
+        this.undelivered.set(entry.at, (logged.ending = entry));
         return void (logged.state = 'ended');
       case 'paused':
         logged.pauses += 1;
