@@ -28,7 +28,7 @@ import type {
   StoredRecord,
 } from '../../../../core/ports/index.ts';
 import { isRecordOf, recordValue } from '../../../../core/ports/tables.ts';
-import { type Contract, type Envelope } from '../../../../core/protocol/index.ts';
+import type { Contract, Envelope } from '../../../../core/protocol/index.ts';
 import { convertRecord } from '../../../../migrations/features/fleet/engine/core/record-version-1.ts';
 import {
   sparesTurn,

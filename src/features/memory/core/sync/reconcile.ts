@@ -169,8 +169,9 @@ export function answerRequest(
     const isFrozenHere = log.frozenAt !== null;
     // Send the fork proof unless the peer has frozen the log at the same position. One side may
     // know of an earlier fork.
-    if (isFrozenHere && (!frozen || headOrForkAt !== log.frozenAt))
+    if (isFrozenHere && (!frozen || headOrForkAt !== log.frozenAt)) {
       proofs.push(scope.forks.get(log)!);
+    }
     const { signed } = log;
     if (signed > length) {
       send(log, length);
