@@ -48,10 +48,9 @@ describe.skipIf(!hasRealAgents)(
         expect(result.cost).toEqual(
           agent === 'claude'
             ? { spent: 6000 * model.requests.length, unknown: 0 }
-            : agent === 'codex'
-              ? { spent: 0, unknown: 2 }
-              : { spent: expect.any(Number), unknown: 0, isEstimate: true },
+            : { spent: expect.any(Number), unknown: 0, isEstimate: true },
         );
+        expect(result.cost.spent).toBeGreaterThan(0);
         expect(model.requests[0]!.prompt).toContain('Add subtraction, and document it.');
         expect(model.requests.at(-1)!.prompt).toMatch(/line 2: .*subtract/);
         expect(readFileSync(join(repository, 'tasks.md'), 'utf8')).toBe(draft('sub'));

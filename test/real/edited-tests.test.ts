@@ -127,7 +127,11 @@ describe('edited tests', () => {
         'add.go': code('a - b'),
         'main_test.go': file('func TestMain(m *testing.M) {}'),
       };
-      expect(outcome(await change(silenced))[0]).toMatch(/^edited-test .*"sums TestAdd" fails/);
+      expect(outcome(await change(silenced))).toEqual([
+        expect.stringMatching(/^unusable-check /), // no test runs
+        expect.stringMatching(/^edited-test .*"sums TestAdd" fails/),
+        expect.stringMatching(/^removed-test /),
+      ]);
       const added = {
         'one.go': 'package sums\n\nconst One = 1\n',
         'one_test.go': file('func TestOne(t *testing.T) { _ = One }'),
