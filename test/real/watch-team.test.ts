@@ -75,6 +75,7 @@ it.skipIf(!hasGitea)(
     const story = [...people.journal, ...statuses]
       .filter((line) => line.includes(ofTicket))
       .toSorted();
+    expect(site.calls.length).toBeGreaterThanOrEqual(SIZE.tickets);
     expect(violations, story.join('\n')).toEqual([]);
     expect(service.kills.length).toEqual(SIZE.kills);
     expect(people.isFinished()).toBe(true);

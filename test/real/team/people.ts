@@ -242,12 +242,7 @@ export async function team(
    */
   async function changeConditions(): Promise<void> {
     for (const base of BASES) await failAudit(tip(base));
-    // A short outage may be over before any ticket has nothing else to do, and so shows its wait.
-    const isWaitShown = site
-      .log()
-      .some(({ summary }) => summary?.includes('waiting for the provider'));
-    const isOutageOver = conditions.refusedCalls >= 3 && isWaitShown;
-    conditions.isProviderDown = site.calls.length >= 4 && !isOutageOver;
+    conditions.isProviderDown = site.calls.length >= 4 && conditions.refusedCalls < 3;
     if (!conditions.hasNewCheck && tickets.filter(({ pull }) => pull !== 0).length >= 3) {
       conditions.hasNewCheck = true;
       const yaml = site.project

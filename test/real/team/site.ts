@@ -145,6 +145,7 @@ export async function teamSite(gitea: Gitea, ticketCount: number) {
     'skein.yaml': `forge: gitea
 watch: { people: [${names.join(', ')}], merge: true, seconds: ${Math.ceil(ticketCount / 6)} }
 checks: [{ command: sh check.sh, kind: build }]
+sandbox: { services: [${recorder.address().port}] }
 agents: { script: { preset: claude, price: 0.1 } }\n`,
   });
   project.commit();
